@@ -150,7 +150,6 @@ import Testing
             let active = "etcd_network_active_peers{Local=\"1\",Remote=\"\(peer)\"}"
             #expect(await comes { value(active, scrape(face)) == 1 })
         }
-        // Followers send each other no messages.
         #expect(sum("etcd_network_peer_received_bytes_total", lines) > 0)
         let before = sum("etcd_network_peer_sent_failures_total", lines)
         for other in others { await other.halt() }

@@ -23,7 +23,7 @@ import Testing
         let leader = try await settled(cluster).configuration.id
         await cluster.halt(leader)
         try await eventually("both followers notice that it is gone") {
-            book.lines(with: "peer is gone", "\(leader)").count >= 2
+            book.lines(with: "peer is gone", "m\(leader)").count >= 2
         }
         for replica in cluster.replicas {
             try await eventually("it is not followed") { replica.status.leader != leader }

@@ -177,7 +177,7 @@ package struct StoreMetrics {
         let failed = registry.counter(
             "etcd_network_peer_sent_failures_total", help: "Messages to members that were dropped.", labels: ["To"])
         let active = registry.gauge(
-            "etcd_network_active_peers", help: "1 while this member is connected to that one.",
+            "etcd_network_active_peers", help: "1 while this member is connected to that one, and hears it.",
             labels: ["Local", "Remote"])
         let roundTripTimes = registry.histogram(
             "etcd_network_peer_round_trip_time_seconds", help: "Round trips to members, one per member and scrape.",

@@ -15,6 +15,9 @@ enum PeerProtocol {
     static let helloBytesMax = 64
     /// The limit on the bytes that the socket has not accepted yet. Above it, messages to this peer are dropped.
     static let queueBytesMax = 64 << 20
+    /// Follows the hello, and then each tick of `PeerContact`. It refuses no proposal, so members that send no
+    /// keep-alives themselves accept it and do nothing. They would close the connection at a new kind of message.
+    static let keepAlive: [UInt8] = PeerMessage.proposeRefused([]).encode()
 }
 
 /// The first frame of the dialling side.

@@ -1,5 +1,6 @@
 // The outgoing connection to one peer. It redials with back-off. When the connection is reset and a new one is refused,
-// it reports that the peer's process is probably gone.
+// it reports that the peer's process is probably gone. It also sends the keep-alives, and publishes and logs whether
+// the peer is in contact.
 import Glibc
 import KVCore
 import Logging
@@ -17,7 +18,7 @@ final class PeerLink: @unchecked Sendable {
     static let backoffMillisecondsMax: Int64 = 500
     /// A connection that ends within this time counts as refused by the peer.
     static let shortLifeMilliseconds: Int64 = 100
-    let member: Member
+    var member: Member
     private let configuration: ReplicaConfiguration
     private let eventLoop: any EventLoop
     private let tls: ClientTLS?
@@ -34,6 +35,9 @@ final class PeerLink: @unchecked Sendable {
     private var connectedAt: Int64 = 0
     /// The last logged reason for having no connection.
     private var lastLoggedReason: String?
+    private var contact = PeerContact()
+    /// Whether the peer's loss was logged, and its return not yet.
+    private var isReportedLost = false
 
     init(
         _ member: Member, _ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ tls: ClientTLS?,
@@ -55,6 +59,7 @@ final class PeerLink: @unchecked Sendable {
     /// unacknowledged for 5 s.
     func dial() {
         guard !isClosed, !isDialling, channel == nil else { return }
+        guard !configuration.cut.isActive else { return dialLater() }
         isDialling = true
         let waterMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 1 << 20, high: PeerProtocol.queueBytesMax)
         ClientBootstrap(group: eventLoop)
@@ -90,16 +95,18 @@ final class PeerLink: @unchecked Sendable {
             if isClosed { return channel.close(promise: nil) }
             guard channel.isActive else { return dialLater() }
             self.channel = channel
-            metrics.isConnected.store(true, ordering: .relaxed)
+            publishContact()
             wasConnected = true
             connectedAt = Clock.milliseconds()
             writeFrame(
                 PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id).encode(), channel)
+            writeFrame(PeerProtocol.keepAlive, channel)
             channel.flush()
             events.connected(member.id)
         case .failure(let error):
             if wasConnected, PeerLink.isConnectionRefused(error) {
-                wasConnected = false
+                (wasConnected, isReportedLost) = (false, true)
+                configuration.logger.info("peer is gone", metadata: peerMetadata)
                 events.connectionLost(member.id)
             }
             dialLater()
@@ -179,6 +186,57 @@ final class PeerLink: @unchecked Sendable {
         buffer.writeBytes(bytes)
         metrics.sentBytes.wrappingAdd(UInt64(buffer.readableBytes), ordering: .relaxed)
         channel.write(buffer, promise: nil)
+    }
+
+    /// Records that bytes have arrived from the peer, on a connection that it has dialled.
+    func hear() {
+        let wasHeard: Bool = contact.isHeard
+        contact.hear()
+        if !wasHeard { publishContact() }
+    }
+
+    /// Sends a keep-alive and judges the link. Returns true if the peer has been silent for so long that its
+    /// connections are made again. `isExcused`: the peer is of a build that sends no keep-alives, so it is enough that
+    /// its machine acknowledges ours.
+    func tick(isExcused: Bool) -> Bool {
+        let isOpen: Bool = channel != nil && Clock.milliseconds() - connectedAt > Self.shortLifeMilliseconds
+        if isExcused, isOpen { contact.hear() }
+        let mustRedial: Bool = contact.tick(isOpen: isOpen)
+        publishContact()
+        logContact(isOpen: isOpen)
+        if mustRedial {
+            channel?.close(promise: nil)
+        } else if let channel, channel.isWritable, !configuration.cut.isActive {
+            writeFrame(PeerProtocol.keepAlive, channel)
+            channel.flush()
+        }
+        return mustRedial
+    }
+
+    private func publishContact() {
+        metrics.isConnected.store(channel != nil && contact.isHeard, ordering: .relaxed)
+        metrics.judgement.withLock { $0 = (contact.state, Clock.milliseconds()) }
+    }
+
+    private func logContact(isOpen: Bool) {
+        switch contact.state {
+        case .connected where isReportedLost && isOpen:
+            isReportedLost = false
+            configuration.logger.notice("peer is back", metadata: peerMetadata)
+        case .silent where !isReportedLost:
+            isReportedLost = true
+            configuration.logger.notice("peer is silent", metadata: peerMetadata)
+        case .unreachable where !isReportedLost:
+            isReportedLost = true
+            configuration.logger.notice("peer cannot be reached", metadata: peerMetadata)
+        default: break
+        }
+    }
+
+    /// A member has no name until it has started once.
+    private var peerMetadata: Logger.Metadata {
+        let address: String = Member.authority(member.host, member.port)
+        return ["peer": "\(member.name.isEmpty ? address : member.name)", "address": "\(address)"]
     }
 
     /// The kernel's estimate of the round trip; nil without a connection.

@@ -1,6 +1,7 @@
 // The connections between members, all on the replica's event loop. Each member dials every other one and sends only on
 // the connections that it dialled. Messages to a disconnected peer are dropped, because Raft retries what matters. A
-// connection that is reset and cannot be redialled is reported at once: that process is gone.
+// connection that is reset and cannot be redialled is reported at once: that process is gone. Keep-alives flow on
+// every connection, so that a link that Raft does not use now is known to work when it is needed.
 import KVCore
 import Logging
 import NIOCore
@@ -48,6 +49,9 @@ final class PeerTransport: @unchecked Sendable {
     private let events: PeerTransportEvents
     private var links: [PeerID: PeerLink] = [:]
     private var inbound: [ObjectIdentifier: any Channel] = [:]
+    /// The incoming connections whose hello was accepted, by the keys of `inbound`.
+    private var sessions: [ObjectIdentifier: InboundPeer] = [:]
+    private var ticker: Ticker?
     private var server: (any Channel)?
     private let connectionLimiter = ConnectionLimiter(PeerTransport.inboundMax)
     private var isClosed = false
@@ -91,7 +95,10 @@ final class PeerTransport: @unchecked Sendable {
     func update(_ members: [Member]) {
         guard !isClosed else { return }
         for member in members where member.id != configuration.id {
-            if links[member.id]?.hasSameAddress(as: member) == true { continue }
+            if let link = links[member.id], link.hasSameAddress(as: member) {
+                link.member = member
+                continue
+            }
             links[member.id]?.close()
             let link = PeerLink(member, configuration, eventLoop, clientTLS, metrics.peerMetrics(member.id), events)
             links[member.id] = link
@@ -102,6 +109,25 @@ final class PeerTransport: @unchecked Sendable {
             links.removeValue(forKey: id)
             metrics.forget(id)
         }
+        guard ticker == nil, !links.isEmpty else { return }
+        ticker = Ticker(eventLoop, wait: { .milliseconds(PeerContact.tickMilliseconds) }, tick: { [self] in tick() })
+        ticker?.restart()
+    }
+
+    /// Lets each link judge its peer. The incoming connections of a silent peer are closed too, so that it dials again.
+    private func tick() {
+        for (id, link) in links {
+            let own: [ObjectIdentifier: InboundPeer] = sessions.filter { $0.value.sender == id }
+            let isExcused: Bool = !own.isEmpty && !own.values.contains { $0.sendsKeepAlives }
+            guard link.tick(isExcused: isExcused && !configuration.cut.isActive) else { continue }
+            for key in own.keys { inbound[key]?.close(promise: nil) }
+        }
+    }
+
+    /// Any bytes count, because a large frame may take long on a slow link.
+    private func endBatch(_ session: InboundPeer) {
+        if let sender = session.sender, !configuration.cut.isActive { links[sender]?.hear() }
+        events.batchEnded()
     }
 
     /// Queues a message until the next `flush`, or reports it as dropped.
@@ -121,6 +147,7 @@ final class PeerTransport: @unchecked Sendable {
 
     func close() {
         isClosed = true
+        ticker.take()?.stop()
         for link in links.values { link.close() }
         links = [:]
         server?.close(promise: nil)
@@ -207,13 +234,14 @@ final class PeerTransport: @unchecked Sendable {
         }
         let reader = FrameReader(
             onFrame: { [self] bytes in try received(bytes, session, channel) },
-            onBatchEnd: events.batchEnded,
+            onBatchEnd: { [self] in endBatch(session) },
             onEnd: { [self] error in
                 helloTimeout.cancel()
                 // Breaks the reference cycle between these closures and the reader.
                 session.onHelloAccepted = {}
                 session.checkCertificate = {}
                 inbound.removeValue(forKey: key)
+                sessions.removeValue(forKey: key)
                 if let error { logClosedConnection(address, verdict?.failure.map { "\(error): \($0)" } ?? "\(error)") }
             })
         reader.frameBytesMax = PeerProtocol.helloBytesMax
@@ -240,10 +268,16 @@ final class PeerTransport: @unchecked Sendable {
     /// Handles one inbound frame. The first one is a hello or a one-off request; later ones are peer messages.
     private func received(_ bytes: [UInt8], _ session: InboundPeer, _ channel: any Channel) throws {
         if let sender = session.sender {
+            let isKeepAlive: Bool = bytes == PeerProtocol.keepAlive
+            // A dead connection of the peer's earlier build must not excuse its silence later.
+            if isKeepAlive, !session.sendsKeepAlives {
+                for other in sessions.values where other.sender == sender { other.sendsKeepAlives = true }
+            }
             if configuration.cut.isActive { return }
             // Traffic is counted only once the sender is known as a member.
             if session.peerMetrics == nil, links[sender] != nil { session.peerMetrics = metrics.peerMetrics(sender) }
             session.peerMetrics?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
+            if isKeepAlive { return }
             return events.received(try PeerMessage(decoding: bytes), sender)
         }
         try session.checkCertificate()
@@ -260,6 +294,7 @@ final class PeerTransport: @unchecked Sendable {
                 "peer \(hello.from) of cluster \(hello.cluster) looks for peer \(hello.to)")
         }
         session.sender = hello.from
+        sessions[ObjectIdentifier(channel)] = session
         session.onHelloAccepted()
         if events.isStranger(hello.from) {
             let address = channel.remoteAddress.map { "\($0)" } ?? "unknown"
@@ -277,6 +312,8 @@ private final class InboundPeer {
     /// Nil until the hello is accepted.
     var sender: PeerID?
     var peerMetrics: PeerMetrics?
+    /// False for a peer of an earlier build, which sends nothing on an idle link.
+    var sendsKeepAlives = false
     /// Called for the first frame; throws when the certificate is not a member's.
     var checkCertificate: () throws -> Void = {}
     /// Called once, when the hello was accepted.

@@ -234,7 +234,6 @@ final class ReplicaLoop: @unchecked Sendable {
     }
 
     private func lostConnection(to peer: PeerID) {
-        configuration.logger.info("peer is gone", metadata: ["peer": "\(peer)"])
         core.connectionLost(to: peer)
         processOutputs()
     }

@@ -2,6 +2,7 @@
 // connections write them, and scrapes read them. Histograms use a lock; byte counters are atomics.
 import Raft
 import Synchronization
+import System
 
 /// A histogram of durations.
 package final class DurationHistogram: Sendable {
@@ -48,9 +49,21 @@ package final class PeerMetrics: Sendable {
     package let receivedBytes = Atomic<UInt64>(0)
     /// The number of messages that were dropped because the peer was not connected or its queue was full.
     package let sentFailures = Atomic<UInt64>(0)
+    /// Whether the outgoing connection stands, and bytes of the peer have arrived lately.
     package let isConnected = Atomic<Bool>(false)
     /// The connection's round-trip times as the kernel measures them, sampled each time the metrics are read.
     package let roundTrips = DurationHistogram(bounds: DurationHistogram.roundTripBounds)
+    /// The link's latest judgement, and its time in milliseconds.
+    let judgement = Mutex<(state: PeerContact.State, time: Int64)>((.unknown, 0))
+
+    package var isLinked: Bool { isConnected.load(ordering: .relaxed) }
+
+    /// The state of the link; unknown if this member's own loop has not judged it lately.
+    package var contact: PeerContact.State {
+        let (state, time) = judgement.withLock { $0 }
+        let ageMax: Int64 = PeerContact.tickMilliseconds * Int64(PeerContact.silentTicksMax)
+        return Clock.milliseconds() - time < ageMax ? state : .unknown
+    }
 }
 
 /// The metrics of one replica.
@@ -64,6 +77,9 @@ package final class ReplicaMetrics: Sendable {
     package var peers: [(id: PeerID, metrics: PeerMetrics)] {
         metricsByPeer.withLock { $0.map { ($0.key, $0.value) } }.sorted { $0.id < $1.id }
     }
+
+    /// Nil if this member has no link to the peer.
+    package func peer(_ id: PeerID) -> PeerMetrics? { metricsByPeer.withLock { $0[id] } }
 
     /// The peer's metrics, created at first use.
     func peerMetrics(_ peer: PeerID) -> PeerMetrics {

@@ -1,0 +1,48 @@
+// Decides whether a member is in contact with another one: its messages arrive, and there is a connection for ours.
+// Time is counted in ticks of a timer that makes up for no missed tick. So a member that was itself stalled counts
+// one tick for the whole stall, and does not blame its peers. No I/O.
+
+package struct PeerContact: Hashable, Sendable {
+    package enum State: Hashable, Sendable {
+        /// The link is too new to be judged.
+        case unknown
+        case connected
+        /// Nothing arrives from the peer.
+        case silent
+        /// The peer's messages arrive, but this member cannot connect to it.
+        case unreachable
+    }
+
+    /// The pause between two ticks. Each tick also sends a keep-alive.
+    package static let tickMilliseconds: Int64 = 1000
+    /// A peer is silent after so many ticks without a byte from it.
+    package static let silentTicksMax: Int = 5
+    /// Longer than `silentTicksMax`, so that a dead peer is silent from the first report on.
+    package static let closedTicksMax: Int = 7
+    /// The connections with a silent peer are made again at this interval. A peer that is only slow keeps them.
+    package static let redialTicks: Int = 15
+
+    private var hasHeard: Bool = false
+    private var silentTicks: Int = 0
+    private var closedTicks: Int = 0
+
+    package init() {}
+
+    /// Whether bytes have arrived lately.
+    package var isHeard: Bool { hasHeard && silentTicks < Self.silentTicksMax }
+
+    package var state: State {
+        if silentTicks >= Self.silentTicksMax { return .silent }
+        if closedTicks >= Self.closedTicksMax { return .unreachable }
+        return hasHeard ? .connected : .unknown
+    }
+
+    package mutating func hear() { (hasHeard, silentTicks) = (true, 0) }
+
+    /// `isOpen` tells whether the outgoing connection stands. Returns whether to close the connections and dial again.
+    package mutating func tick(isOpen: Bool) -> Bool {
+        silentTicks += 1
+        closedTicks = isOpen ? 0 : closedTicks + 1
+        return silentTicks % Self.redialTicks == 0
+    }
+}
