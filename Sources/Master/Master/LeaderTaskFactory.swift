@@ -45,7 +45,7 @@ struct LeaderTaskFactory {
         case .bootstrap:
             BootstrapTask(
                 configuration: configuration, identity: identity, replica: replica, catalogue: server.catalogue,
-                logger: logger)
+                peers: peers, logger: logger)
         case .components:
             ComponentPodTask(
                 tls: try MasterNode.clientTLS(identity, try identity.masterCertificate()), port: configuration.apiPort,

@@ -53,6 +53,11 @@ struct MasterPeers: Sendable {
         return await send(leader, method, target, body, timeout)
     }
 
+    /// The status code with which a master answers a GET; nil if it does not respond.
+    func statusCode(of member: ReplicaMember, _ target: String, timeout: TimeAmount) async -> Int? {
+        await send(member, "GET", target, ByteBuffer(), timeout)?.status
+    }
+
     private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
         guard let response = await send(member, "GET", target, ByteBuffer(), Self.timeout), response.status == 200
         else { return nil }

@@ -19,6 +19,7 @@ final class BootstrapTask: LeaderTask {
     private let replica: Replica
     /// The kinds that the API serves. Its `current` is replaced by a new object whenever they change.
     private let catalogue: LiveCatalogue
+    private let peers: MasterPeers
     private let logger: Logger
     private let task = RestartableTask()
     /// The closure is the clock, in milliseconds since 1970.
@@ -26,12 +27,13 @@ final class BootstrapTask: LeaderTask {
 
     init(
         configuration: MasterConfiguration, identity: ClusterIdentity, replica: Replica, catalogue: LiveCatalogue,
-        logger: Logger
+        peers: MasterPeers, logger: Logger
     ) {
         self.configuration = configuration
         self.identity = identity
         self.replica = replica
         self.catalogue = catalogue
+        self.peers = peers
         self.logger = logger
     }
 
@@ -61,7 +63,7 @@ final class BootstrapTask: LeaderTask {
         }
     }
 
-    /// Bootstraps once, and then publishes the masters' endpoints in each round until the task is cancelled.
+    /// Bootstraps once, and then publishes the masters' endpoints and repairs objects until the task is cancelled.
     private func run(_ client: any ObjectClient, _ term: Term) async {
         var settings = Bootstrap.Configuration(
             apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
@@ -73,6 +75,12 @@ final class BootstrapTask: LeaderTask {
         var isBootstrapped = false, areAdministratorsBound = false
         var rounds = 0
         var lastCatalogue: Catalogue?
+        let endpoints = EndpointPublisher(
+            bootstrap: bootstrap, client: client, serviceAddress: configuration.serviceAddress, replica: replica,
+            peers: peers, logger: logger)
+        // A task of its own, because a probe of a dead master takes seconds.
+        let publishing = RestartableTask()
+        defer { publishing.end() }
         while !Task.isCancelled {
             do {
                 if !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
@@ -83,11 +91,9 @@ final class BootstrapTask: LeaderTask {
                     try await bootstrap.run()
                     try await bootstrap.ensureDefaultStorageClass()
                     recordLeaderElection(term, client)
+                    publishing.begin { await endpoints.run() }
                 }
                 isBootstrapped = true
-                // Endpoints may not name loopback, where only a trial runs its masters.
-                let hosts: [String] = replica.status.members.map(\.host).filter { IPAddress($0)?.isLoopback != true }
-                try await bootstrap.publish(masters: hosts)
                 let currentCatalogue = catalogue.current
                 if lastCatalogue !== currentCatalogue || rounds % Self.roundsPerRepair == 0 {
                     try await bootstrap.reconcileAuthenticationConfigMap()

@@ -1,0 +1,95 @@
+// Keeps the endpoints of the Service `kubernetes` at the masters that serve. The leader probes each API port, and
+// `ServingMasters` decides. Workers get their list of masters from the settings instead, which has those that are down.
+import API
+import Access
+import KVReplica
+import Logging
+import NIOCore
+import Operations
+import Raft
+
+struct EndpointPublisher: Sendable {
+    private static let period: Duration = .seconds(2)
+    private static let timeout: TimeAmount = .seconds(3)
+    /// An unchanged list is compared with the stored objects once in so many rounds, in case a user has edited them.
+    private static let roundsPerRepair: Int = 5
+    /// A master with a full store or a stuck controller still answers requests.
+    private static let probeTarget: String = "/readyz?exclude=storage-space&exclude=loops"
+
+    let bootstrap: Bootstrap
+    let client: any ObjectClient
+    /// The Service's address. Only masters of its IP family are listed.
+    let serviceAddress: String
+    let replica: Replica
+    let peers: MasterPeers
+    let logger: Logger
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        var masters: ServingMasters?
+        var published: [String]?
+        var rounds: Int = 0
+        while !Task.isCancelled {
+            do throws(StatusError) {
+                var current: ServingMasters = if let masters { masters } else { try await storedMasters() }
+                let (before, candidates): ([String], [ReplicaMember]) = (current.addresses, self.candidates)
+                current.record(await probe(candidates))
+                guard !Task.isCancelled else { return }
+                masters = current
+                if current.addresses != published || rounds % Self.roundsPerRepair == 0 {
+                    published = nil
+                    try await bootstrap.publish(masters: current.addresses)
+                    published = current.addresses
+                }
+                if current.addresses != before { log(current.addresses, among: candidates) }
+            } catch {
+                if !Task.isCancelled { logger.warning("failed to update the endpoints of the API: \(error)") }
+            }
+            rounds += 1
+            do { try await Task.sleep(for: Self.period) } catch { return }
+        }
+    }
+
+    private func storedMasters() async throws(StatusError) -> ServingMasters {
+        do throws(StatusError) {
+            let endpoints: JSON = try await client.get(.endpoints, namespace: "default", name: "kubernetes")
+            let addresses: [JSON] = (endpoints["subsets"]?.elements ?? []).flatMap { $0["addresses"]?.elements ?? [] }
+            return ServingMasters(listed: addresses.compactMap { $0["ip"]?.string })
+        } catch {
+            guard error.isNotFound else { throw error }
+            return ServingMasters(listed: [])
+        }
+    }
+
+    /// Endpoints may not name loopback, where only a trial runs its masters.
+    private var candidates: [ReplicaMember] {
+        let family: IPFamily = IPAddress(serviceAddress)?.family ?? .v4
+        return peers.members.filter { member in
+            guard member.role == .voter, let address = IPAddress(member.host) else { return false }
+            return !address.isLoopback && address.family == family
+        }
+    }
+
+    private func probe(_ members: [ReplicaMember]) async -> [String: ServingMasters.Probe] {
+        await withTaskGroup(of: (String, ServingMasters.Probe).self) { group in
+            for member in members { group.addTask { (member.host, await probe(member)) } }
+            var probes: [String: ServingMasters.Probe] = [:]
+            for await (address, probe) in group { probes[address] = probe }
+            return probes
+        }
+    }
+
+    /// A refusal of this caller, such as 403 or 429, also shows that the master serves.
+    private func probe(_ member: ReplicaMember) async -> ServingMasters.Probe {
+        if let code = await peers.statusCode(of: member, Self.probeTarget, timeout: Self.timeout) {
+            return code < 500 ? .ready : .unready
+        }
+        return replica.metrics.peer(member.id)?.isLinked == false ? .gone : .unready
+    }
+
+    private func log(_ addresses: [String], among members: [ReplicaMember]) {
+        let names: [String] = members.filter { addresses.contains($0.host) }.map(\.name).sorted()
+        logger.notice(
+            "the Service kubernetes has new endpoints", metadata: ["masters": "\(names.joined(separator: ","))"])
+    }
+}
