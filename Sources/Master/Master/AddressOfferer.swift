@@ -1,6 +1,7 @@
 // Keeps the file of `AddressOffer` current while the cluster has a shared address. systemd starts `tern address` when
-// the file appears.
+// the file appears. Its report shows whether this machine could take the address.
 import API
+import Health
 import KVReplica
 import Logging
 import NIOCore
@@ -13,14 +14,18 @@ final class AddressOfferer: Sendable {
         var timer: RepeatedTask?
         var isOffered: Bool = false
         var lastError: String?
+        /// The address of the latest offer, and when it was first offered.
+        var first: (address: IPAddress, time: Int)?
     }
 
     private let path: String?
+    private let reportPath: String?
     private let logger: Logger
     private let state: Mutex<State> = Mutex(State())
 
     init(directory: String?, _ logger: Logger) {
         path = directory.map { "\($0)/\(AddressOffer.file)" }
+        reportPath = directory.map { AddressReport.path(beside: $0) }
         self.logger = logger
     }
 
@@ -49,7 +54,22 @@ final class AddressOfferer: Sendable {
         do { if wasOffered { try await Task.sleep(for: .milliseconds(150)) } } catch { return }
     }
 
+    /// Whether this master could take the address now.
+    func outcome(for address: IPAddress) -> TrialOutcome {
+        guard let reportPath else { return .failed("this master does not run as the systemd service tern-master") }
+        let (first, lastError) = state.withLock { ($0.first, $0.lastError) }
+        if lastError != nil { return .failed("this master cannot write its offer to its runtime directory") }
+        guard let first, first.address == address else { return .unknown }
+        let now: Int = monotonicMilliseconds()
+        var report: AddressReport?
+        do throws(FileError) { report = AddressReport(text: try Files.text(reportPath, limit: 4096)) } catch {
+            if !error.isMissing { return .failed("\(error)") }
+        }
+        return AddressReport.outcome(of: report, for: address, offeredAt: first.time, now: now)
+    }
+
     private func publish(_ offer: AddressOffer?, _ state: inout State) {
+        if offer?.address != state.first?.address { state.first = offer.map { ($0.address, monotonicMilliseconds()) } }
         guard let path, offer != nil || state.isOffered else { return }
         do {
             if let offer { try Files.write(offer.text, to: path) } else { try Files.remove(path) }

@@ -14,6 +14,8 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private static let endpointKey = "controlPlaneEndpoint"
     private static let extraNamesKey = "certSANs"
     private static let sharedAddressKey: String = "apiAddress"
+    private static let formerAddressesKey: String = "formerAPIAddresses"
+    private static let formerAddressesMax: Int = 8
     private static let defaultPort = 6443
     /// The maximum number of extra names. Clients reject an oversized certificate, which would lock everyone out of the
     /// API.
@@ -26,6 +28,8 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private var endpointHost: String?
     /// The address that one of the masters holds at a time.
     package private(set) var sharedAddress: IPAddress?
+    /// The latest addresses that were shared before. A kubeconfig that names one of them follows the change.
+    package private(set) var formerAddresses: [IPAddress] = []
 
     package init() {}
 
@@ -34,6 +38,8 @@ package struct ControlPlaneNames: Hashable, Sendable {
         let data = configMap["data"]?.stringMap ?? [:]
         do throws(ControlPlaneNameError) { try use(endpoint: data[Self.endpointKey] ?? "") } catch { endpoint = nil }
         sharedAddress = data[Self.sharedAddressKey].flatMap { IPAddress($0) }
+        formerAddresses = Self.splitList([data[Self.formerAddressesKey] ?? ""]).suffix(Self.formerAddressesMax)
+            .compactMap { IPAddress($0) }
         extraNames = Array(
             Self.splitList([data[Self.extraNamesKey] ?? ""]).lazy.filter { Self.isValidName($0, mayBeWildcard: true) }
                 .prefix(Self.extraNamesMax))
@@ -43,6 +49,9 @@ package struct ControlPlaneNames: Hashable, Sendable {
         var data = [Self.extraNamesKey: extraNames.joined(separator: ",")]
         if let endpoint { data[Self.endpointKey] = endpoint }
         data[Self.sharedAddressKey] = sharedAddress?.description
+        if !formerAddresses.isEmpty {
+            data[Self.formerAddressesKey] = formerAddresses.map(\.description).joined(separator: ",")
+        }
         return [
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": ["name": .string(Self.object), "namespace": "kube-system"], "data": JSON(data)
@@ -77,6 +86,12 @@ package struct ControlPlaneNames: Hashable, Sendable {
             try use(endpoint: address.map { "\($0.description.bracketed):\(port)" } ?? "")
         }
         sharedAddress = address
+    }
+
+    /// Remembers the shared address of the `stored` names, if these names replace or remove it.
+    package mutating func succeed(_ stored: ControlPlaneNames) {
+        let all: [IPAddress] = stored.formerAddresses + [stored.sharedAddress].compactMap(\.self)
+        formerAddresses = Array(all.filter { $0 != sharedAddress }.suffix(Self.formerAddressesMax))
     }
 
     /// Replaces the additional names. Each text may contain several names, separated by commas.

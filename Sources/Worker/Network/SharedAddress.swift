@@ -1,11 +1,21 @@
 // One machine's part in an address that the masters share. They elect its holder by beacons, as workers do for load
 // balancers. The holder keeps it while it can serve, so that a master's return breaks no connection. Not thread-safe.
 import API
+import CLinux
 import Glibc
 
 package final class SharedAddress {
     package struct Problem: Error, CustomStringConvertible {
         package let description: String
+    }
+
+    package enum DeviceState: Sendable {
+        case usable
+        /// The device is switched off or has no carrier.
+        case down
+        /// The address belongs on another device, or the device has another MAC address, as after a bond's fail-over.
+        /// The caller leaves, and makes a new `SharedAddress`.
+        case changed
     }
 
     /// The kernel takes the address from a process that was killed or hangs.
@@ -20,7 +30,15 @@ package final class SharedAddress {
 
     /// Opens the device on the address's subnet. Here and below, `now` is in monotonic milliseconds.
     package init(_ address: IPAddress, now: Int64) throws {
-        let links: Links = try Links()
+        let place: (device: NetworkDevice, ownAddress: IPAddress) = try Self.place(of: address, try Links())
+        (self.address, ownAddress, device) = (address, place.ownAddress, place.device)
+        port = try LinkPort(place.device)
+        group = AddressGroup(link: place.device.link, now: now)
+    }
+
+    private static func place(
+        of address: IPAddress, _ links: Links
+    ) throws -> (device: NetworkDevice, ownAddress: IPAddress) {
         let subnets: [Links.InterfaceAddress] = try links.interfaceAddresses(address.family).filter {
             !$0.range.isSingleAddress && $0.range.contains(address)
         }
@@ -30,10 +48,18 @@ package final class SharedAddress {
         guard !subnets.contains(where: { $0.address == address }) else {
             throw Problem(description: "\(address) is this machine's own address")
         }
-        (self.address, ownAddress) = (address, subnet.address)
-        device = NetworkDevice(index: subnet.device, link: link)
-        port = try LinkPort(device)
-        group = AddressGroup(link: link, now: now)
+        return (NetworkDevice(index: subnet.device, link: link), subnet.address)
+    }
+
+    /// Reads the device again. Throws if the machine has left the address's network.
+    package func inspectDevice() throws -> DeviceState {
+        let links: Links = try Links()
+        guard try Self.place(of: address, links).device == device else { return .changed }
+        let request: NetlinkRequest = Links.linkRequest(Int(RTM_GETLINK), device.index)
+        let flags: [UInt32] = try links.socket.dump(request, "read link \(device.index)")
+            .filter { $0.payload.count >= MemoryLayout<ifinfomsg>.size }
+            .map { $0.payload.withUnsafeBytes { $0.loadUnaligned(as: ifinfomsg.self).ifi_flags } }
+        return flags.contains { $0 & UInt32(IFF_RUNNING) != 0 } ? .usable : .down
     }
 
     package var isHeld: Bool { !group.addresses.isEmpty }

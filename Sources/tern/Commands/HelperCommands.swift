@@ -7,8 +7,6 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetHTTP
-import Network
-import Operations
 import System
 import Worker
 
@@ -18,25 +16,11 @@ struct AddressCommand: ParsableCommand {
 
     @Option(help: "The master's $RUNTIME_DIRECTORY.") var directory: String = "/run/tern-master"
 
-    /// Ends when the master offers this address no more. systemd starts it again for the next offer.
     func run() throws {
         Signals.installHandlers()
         UrgentLoop.raiseThreadPriority()
-        guard let address = try offer()?.address else { return }
-        let shared: SharedAddress = try SharedAddress(address, now: Int64(monotonicMilliseconds()))
-        while !Signals.haveArrived, let offer = try offer(), offer.address == address {
-            let (wasHeld, now): (Bool, Int) = (shared.isHeld, monotonicMilliseconds())
-            try shared.step(canServe: now < offer.end, now: Int64(now))
-            if wasHeld != shared.isHeld { printError("this master \(wasHeld ? "gives up" : "holds") \(address)") }
-        }
-        try shared.leave()
-    }
-
-    private func offer() throws -> AddressOffer? {
-        do { return AddressOffer(text: try Files.text("\(directory)/\(AddressOffer.file)")) } catch {
-            if error.isMissing { return nil }
-            throw error
-        }
+        var service: AddressService = AddressService(directory: directory)
+        try service.run()
     }
 }
 

@@ -100,14 +100,26 @@ struct InitCommand: AsyncParsableCommand {
     /// Stores the names of the masters, and points this machine's kubeconfig at the shared address if there is one.
     private func applyNames(_ connection: ClusterAccess.Connection, ownServer: String, port: String) async throws {
         let stored: ControlPlaneNames = try await connection.controlPlaneNames()
-        let wanted: ControlPlaneNames = try names.applied(to: stored, port: port)
-        if let shared = wanted.sharedAddress, shared != stored.sharedAddress { try APIAddress.requireUsable(shared) }
+        var wanted: ControlPlaneNames = try names.applied(to: stored, port: port)
+        wanted.succeed(stored)
+        let newAddress: IPAddress? = wanted.sharedAddress == stored.sharedAddress ? nil : wanted.sharedAddress
+        if let newAddress { try APIAddress.requireUsable(newAddress) }
+        try machine.writeKubeconfig(server: ownServer)
         if names.isAnySet { try await connection.saveControlPlaneNames(wanted) }
         let sharedServer: String? = try await APIAddress.server(wanted, port: port, identity: identity, seconds: 15)
-        try machine.writeKubeconfig(server: ownServer)
+        if let newAddress, sharedServer == nil {
+            try await connection.saveControlPlaneNames(stored)
+            // Waits until the earlier address is back.
+            _ = try await APIAddress.server(stored, port: port, identity: identity, seconds: 15)
+            throw CommandFailure("the shared address \(newAddress) does not work, so the change was undone")
+        }
         // Without the flag, a server that the operator has chosen stays.
-        let isUnedited: Bool = try Files.text("\(machine.configDir)/kubeconfig").contains("server: \(ownServer)")
-        guard (sharedServer != nil && isUnedited) || names.apiAddress != nil else { return }
+        let kubeconfig: String = try Files.text("\(machine.configDir)/kubeconfig")
+        let isUnedited: Bool = kubeconfig.contains("server: \(ownServer)")
+        let isOutdated: Bool = wanted.formerAddresses.contains {
+            kubeconfig.contains("server: https://\($0.description.bracketed):\(port)")
+        }
+        guard (sharedServer != nil && isUnedited) || isOutdated || names.apiAddress != nil else { return }
         try machine.redirectKubeconfig(to: sharedServer ?? ownServer)
         guard sharedServer != nil || wanted.sharedAddress == nil else {
             throw CommandFailure("the shared address does not work")
