@@ -26,8 +26,23 @@ extension ClusterTests {
         try await cluster.eventually("what was there before is there") {
             try cluster.attempt("get", "configmap", "before").status == 0
         }
+        try await cluster.eventually("the killed one is no endpoint") { try self.listedMasters() == [2, 2] }
         try cluster.tern("start", leader)
         try await cluster.eventually("the killed one caught up") { try self.isWhole() }
+        try await cluster.eventually("it is an endpoint again") { try self.listedMasters() == [3, 3] }
+        try await cluster.eventually("its peers hear it") {
+            let trials = try JSON.parse(try cluster.kubectl("get", "--raw", "/tern/status"))["trials"]?.elements ?? []
+            return trials.filter { $0["kind"] == "link" && $0["passed"] == true }.count == 2
+        }
+    }
+
+    /// The number of addresses in the Endpoints and in the EndpointSlice of the Service `kubernetes`.
+    private func listedMasters() throws -> [Int] {
+        let cluster = try cluster()
+        return [
+            try cluster.json("endpoints", "kubernetes", "-n", "default")["subsets"]?[0]?["addresses"],
+            try cluster.json("endpointslice", "kubernetes", "-n", "default")["endpoints"]
+        ].map { $0?.elements.count ?? 0 }
     }
 
     /// Every master answers, and none is behind what the leader had applied.

@@ -43,7 +43,8 @@ struct SurvivalTests {
         _ = try found(cluster)
         _ = Shell.run("cd \(folder); age-keygen -o key; age-keygen -o other; printf '[far]\\ntype = local\\n' >rclone")
         let remote = "far:\(folder)/far/away --rclone-config \(folder)/rclone"
-        #expect(cluster.tern(1, "offsite enable \(remote) --recipient wrong @").contains("age --encrypt"))
+        // The master's service makes the first trial.
+        #expect(cluster.tern(1, "offsite enable \(remote) --recipient wrong @").contains("m1: age --encrypt"))
         #expect(cluster.tern(1, "offsite run @").contains("not set up"))
         #expect(cluster.run("kubectl create secret generic kept --from-literal=a=b").contains("created"))
         let enabled = cluster.tern(
@@ -52,6 +53,8 @@ struct SurvivalTests {
         )
         let first = try #require(enabled.firstMatch(of: /tern-\w+\.tar\.gz\.age/), "\(enabled)").output
         #expect(Shell.succeeds("[ ! -e \(folder)/far/away/\(first) ]"), "\(cluster.log(1))")
+        let passed = #"'"kind":"backup","target":"","passed":true'"#
+        #expect(Shell.succeeds(cluster.inside("kubectl get --raw /tern/status") + " | grep -qF \(passed)"))
         _ = Shell.run("cd \(folder); flock 1/data/offsite sh -c 'mv far saved; touch far'")
         #expect(cluster.tern(1, "offsite run @").contains("rclone copyto"))
         #expect(cluster.tern(1, "doctor @").contains("trouble offsite backup: it failed"))

@@ -29,6 +29,28 @@ for pair in 'stop,start' 'kill --signal=STOP,kill --signal=CONT'; do
   [ "$(holder)" != "$before" ] || fail "the address is at $before again"
 done
 
+step "each master says whether it could take the address"
+has_trial() { # NAME TEXT
+  outside kubectl --kubeconfig "$work/$1/etc/tern/super-admin.conf" get --raw /tern/status | grep -F "$2"
+}
+on two systemctl mask --quiet --now tern-address.path tern-address.service
+eventually 30 has_trial two 'the service tern-address does not run'
+on two sh -c 'systemctl unmask --quiet tern-address.path tern-address.service; systemctl start tern-address.path'
+eventually 30 has_trial two "\"target\":\"$api\",\"passed\":true"
+
+step "the address follows a new MAC address, a failed change is undone, and other masters follow a change"
+on "$(holder)" ip link set eth0 address 02:54:00:00:01:01
+outside ip neighbour flush all
+everywhere ip neighbour flush all
+eventually 20 kubectl get nodes --request-timeout=1s
+refused 'was undone' on one tern init --api-address 10.99.0.255
+eventually 20 kubectl get nodes --request-timeout=1s
+for shared_address in 10.99.0.101 $api; do
+  on one tern init --api-address "$shared_address" >/dev/null
+  on two tern init >/dev/null
+  on two grep -q "//$shared_address:" /etc/tern/kubeconfig || fail "init on another master keeps the former address"
+done
+
 step "a network without broadcasts is noticed"
 outside nft 'add table bridge cloud; add chain bridge cloud pass { type filter hook forward priority 0; ether type 0x88b5 drop; }'
 eventually 20 refused 'control-plane-endpoint' on one tern doctor

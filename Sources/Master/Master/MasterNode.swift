@@ -33,6 +33,7 @@ package final class MasterNode: Sendable {
     private let http: HTTPServer
     private let serving: ServingCertificate
     private let offerer: AddressOfferer
+    private let trials: MasterTrials
     /// The store's etcd v3 interface; nil if it is disabled.
     private let etcd: EtcdServer?
     private let metrics: MetricsRegistry
@@ -118,6 +119,7 @@ package final class MasterNode: Sendable {
         StoreMetrics(metrics).follow(replica)
         metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         serving = try ServingCertificate(configuration, identity, logger)
+        trials = MasterTrials(configuration, replica, serving, offerer, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
@@ -132,7 +134,7 @@ package final class MasterNode: Sendable {
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
                 configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, serving: serving,
+                monitor: watchdog.monitor, serving: serving, trials: trials,
                 returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
                 heartbeats: HeartbeatService(
                     controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent)),
@@ -174,6 +176,7 @@ package final class MasterNode: Sendable {
         if configuration.isInSafeMode { logger.warning("safe mode: no controllers, scheduler, webhooks or policies") }
         watchdog.start()
         offerer.start(replica, serving, keyCheck, on: group.next())
+        trials.start()
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
@@ -203,6 +206,7 @@ package final class MasterNode: Sendable {
         server.drain()
         if serving.names.sharedAddress != nil { http.dismissClients() }
         await offerer.withdraw()
+        trials.stop()
         watchdog.stop()
         clientDisconnector.stop()
         leaderTasks.end()

@@ -5,6 +5,7 @@ import API
 import APIClient
 import APIServer
 import Access
+import Health
 import KVCore
 import KVReplica
 import NIOCore
@@ -28,6 +29,7 @@ struct MasterService: HTTPService {
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
     let serving: ServingCertificate
+    let trials: MasterTrials
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
@@ -141,6 +143,7 @@ struct MasterService: HTTPService {
             status["apiAddress", "address"] = .string(address.description)
             status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
         }
+        status["trials"] = .array(trials.current.map(\.tree))
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(
             monitor.troubles.map {

@@ -292,6 +292,10 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.hasAddress = { address in
             do { return try LocalAddresses.all().contains(address) } catch { return nil }
         }
+        configuration.machine.offsiteTrialCommand = [
+            executablePath(), "offsite", "try", "--name=\(configuration.name)", "--data-dir",
+            Files.realPath(dataDir) ?? dataDir
+        ]
         configuration.machine.offsiteCommand = [
             executablePath(), "offsite", "run", "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir",
             configuration.identityDirectory,

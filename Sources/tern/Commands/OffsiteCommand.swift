@@ -12,7 +12,7 @@ import System
 struct OffsiteCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "offsite", abstract: "Send encrypted backups to another place, on a schedule.",
-        subcommands: [Enable.self, Run.self, Resume.self, Disable.self])
+        subcommands: [Enable.self, Run.self, Resume.self, Disable.self, Try.self])
 
     struct Enable: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
@@ -93,6 +93,7 @@ struct OffsiteCommand: ParsableCommand {
 
         func run() async throws {
             for key in [OffsiteSettings.key, OffsiteResult.key] { try await master.write(key, .none) }
+            try await master.removeAll(below: OffsiteRequest.prefix)
             printLine("offsite backups are off")
         }
     }
@@ -118,10 +119,11 @@ struct OffsiteMaster: ParsableArguments {
         return (OffsiteSettings(tree), cluster)
     }
 
-    /// Stores the settings for this cluster, if a backup with them works.
+    /// Stores the settings for this cluster, if they pass the trials of the masters' services and a backup works.
     func adopt(_ given: OffsiteSettings) async throws {
         var settings: OffsiteSettings = given
         settings.cluster = try await read(OffsiteSettings.key).cluster
+        try await requireTrials(settings)
         try await backUp(settings, try lockScratch())
         try await write(OffsiteSettings.key, settings.tree)
         printLine("The leading master makes the next ones at '\(settings.schedule)', and keeps \(settings.keep).")
@@ -136,12 +138,22 @@ struct OffsiteMaster: ParsableArguments {
         return OpenFile(descriptor, path)
     }
 
-    func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
+    /// Returns an empty folder with rclone's configuration, which the caller passes to `removeWork`.
+    func prepare(_ settings: OffsiteSettings, _ scratch: OpenFile) throws -> String {
         let folder: String = "\(scratch.path)/work"
         try Files.removeTree(folder)
         try Files.makeDirectory(folder, mode: 0o700)
-        defer { do { try Files.removeTree(folder) } catch { printError("\(scratch.path): \(error)") } }
         try Files.write(settings.rcloneConfiguration, to: "\(folder)/rclone.conf", mode: 0o600)
+        return folder
+    }
+
+    func removeWork(_ folder: String) { do { try Files.removeTree(folder) } catch { printError("\(error)") } }
+
+    func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
+        // The lock ends with `scratch`, and the master's trial must not begin in the same folder before.
+        defer { withExtendedLifetime(scratch) {} }
+        let folder: String = try prepare(settings, scratch)
+        defer { removeWork(folder) }
         let remote: OffsiteRemote = try OffsiteRemote(configuration: "\(folder)/rclone.conf", scratch: folder)
         var result: OffsiteResult = OffsiteResult([:])
         result.succeededAt = Int64(Timestamp.nowSeconds())
@@ -172,15 +184,35 @@ struct OffsiteMaster: ParsableArguments {
     func read(_ key: String) async throws -> (value: JSON?, cluster: String) {
         var request: ProtobufWriter = ProtobufWriter()
         request.field(1, string: key)
+        let found: (values: [JSON], cluster: String) = try await range(request)
+        return (found.values.first, found.cluster)
+    }
+
+    /// The values of all keys below a `prefix` that ends in a slash.
+    func readAll(below prefix: String) async throws -> [JSON] { try await range(Self.keys(below: prefix)).values }
+
+    func removeAll(below prefix: String) async throws {
+        _ = try await member().call("KV/DeleteRange", Self.keys(below: prefix).bytes)
+    }
+
+    /// The range ends at the byte after the slash.
+    private static func keys(below prefix: String) -> ProtobufWriter {
+        var request: ProtobufWriter = ProtobufWriter()
+        request.field(1, string: prefix)
+        request.field(2, string: "\(prefix.dropLast())0")
+        return request
+    }
+
+    private func range(_ request: ProtobufWriter) async throws -> (values: [JSON], cluster: String) {
         var response: ProtobufReader = ProtobufReader(try await member().call("KV/Range", request.bytes))
-        var found: (value: JSON?, cluster: String) = (.none, "")
+        var found: (values: [JSON], cluster: String) = ([], "")
         // A RangeResponse has the header in field 1, whose field 1 is the ID, and keys in 2, with their value in 5.
         while try response.next() {
             guard case let outer = response.field, outer <= 2 else { continue }
             var inner: ProtobufReader = try response.message()
             while try inner.next() {
                 if (outer, inner.field) == (1, 1) { found.cluster = "\(try inner.uint64())" }
-                if (outer, inner.field) == (2, 5) { found.value = try JSON.parse(try inner.byteArray()) }
+                if (outer, inner.field) == (2, 5) { found.values.append(try JSON.parse(try inner.byteArray())) }
             }
         }
         return found

@@ -5,16 +5,16 @@ import Operations
 import System
 
 struct OffsiteRemote {
-    private static let secondsMax: Int = 2 * 3600
-
+    /// The limit for each run of a program.
+    private let secondsMax: Int
     private let configuration: String?
     /// A private directory that the caller removes.
     private let scratch: String
 
     /// Without a `configuration` file, rclone uses the caller's own settings.
-    init(configuration: String?, scratch: String) throws {
+    init(configuration: String?, scratch: String, secondsMax: Int = 2 * 3600) throws {
         try Self.requirePrograms()
-        (self.configuration, self.scratch) = (configuration, scratch)
+        (self.configuration, self.scratch, self.secondsMax) = (configuration, scratch, secondsMax)
     }
 
     static func requirePrograms() throws {
@@ -91,7 +91,7 @@ struct OffsiteRemote {
     @discardableResult
     private func run(_ arguments: [String], environment: [String: String]? = nil) throws -> String {
         let result: SubprocessResult = try Subprocess.attempt(
-            arguments, environment: environment, timeoutSeconds: Self.secondsMax)
+            arguments, environment: environment, timeoutSeconds: secondsMax)
         guard result.status == 0 else {
             let lines: ArraySlice<Substring> = result.output.split(whereSeparator: \.isNewline).suffix(2)
             throw CommandFailure(

@@ -13,4 +13,6 @@ package struct MachineHooks: Sendable {
     package var hasAddress: @Sendable (IPAddress) -> Bool? = { _ in nil }
     /// Makes one offsite backup.
     package var offsiteCommand: [String]?
+    /// Tries the offsite settings that it gets on its standard input.
+    package var offsiteTrialCommand: [String]?
 }

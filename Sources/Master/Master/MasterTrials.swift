@@ -1,0 +1,51 @@
+// What this master has tried: its links to the other members, and whether it could take the shared address and make
+// the offsite backup. `/tern/status` lists the results. Reading them never waits for a trial or for a majority.
+import API
+import Health
+import KVCore
+import KVReplica
+import Logging
+import Raft
+
+final class MasterTrials: Sendable {
+    private let replica: Replica
+    private let serving: ServingCertificate
+    private let offerer: AddressOfferer
+    private let backups: BackupTrials?
+
+    init(
+        _ configuration: MasterConfiguration, _ replica: Replica, _ serving: ServingCertificate,
+        _ offerer: AddressOfferer, _ logger: Logger
+    ) {
+        (self.replica, self.serving, self.offerer) = (replica, serving, offerer)
+        backups = configuration.machine.offsiteTrialCommand.map { BackupTrials(command: $0, replica, logger) }
+    }
+
+    func start() { backups?.start() }
+
+    func stop() { backups?.stop() }
+
+    var current: [MasterTrial] {
+        var trials: [MasterTrial] = links
+        if let address = serving.names.sharedAddress {
+            trials.append(MasterTrial(.sharedAddress, target: address.description, offerer.outcome(for: address)))
+        }
+        if let outcome = backups?.outcome { trials.append(MasterTrial(.backup, outcome)) }
+        return trials
+    }
+
+    /// A member without a name was added, and has never started.
+    private var links: [MasterTrial] {
+        replica.status.members.filter { $0.id != replica.configuration.id && !$0.name.isEmpty }.map { member in
+            let address: String = "\(member.host.bracketed):\(member.port)"
+            let outcome: TrialOutcome =
+                switch replica.metrics.peer(member.id)?.contact ?? .unknown {
+                case .unknown: .unknown
+                case .connected: .passed
+                case .silent: .failed("no message arrives from \(member.name), whose store is at \(address)")
+                case .unreachable: .failed("no connection can be made to the store of \(member.name) at \(address)")
+                }
+            return MasterTrial(.link, target: member.name, outcome)
+        }
+    }
+}

@@ -1,0 +1,84 @@
+// The trial of offsite settings. A master's service runs `tern offsite try` in its sandbox. An operator's shell has
+// other rights and variables, so `tern offsite enable` asks the services through the store, and waits for their answers.
+import API
+import ArgumentParser
+import Glibc
+import Operations
+import System
+
+extension OffsiteCommand {
+    struct Try: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Send a small file the way of a backup, with the settings on standard input.",
+            shouldDisplay: false)
+        private static let stepSecondsMax: Int = 60
+
+        @Option(help: "This master's name.") var name: String
+        @OptionGroup var master: OffsiteMaster
+
+        func run() throws {
+            let settings: OffsiteSettings = OffsiteSettings(try JSON.parse(try Files.read("/dev/stdin")))
+            let scratch: OpenFile = try master.lockScratch()
+            defer { withExtendedLifetime(scratch) {} }
+            let folder: String = try master.prepare(settings, scratch)
+            defer { master.removeWork(folder) }
+            let remote: OffsiteRemote = try OffsiteRemote(
+                configuration: "\(folder)/rclone.conf", scratch: folder, secondsMax: Self.stepSecondsMax)
+            let path: String = OffsiteRemote.path("trial-of-\(name)\(OffsiteName.suffix)", in: settings.remote)
+            try Files.write(name, to: "\(folder)/text")
+            try Subprocess.run(["tar", "-C", folder, "-czf", "\(folder)/trial", "text"])
+            try remote.store("\(folder)/trial", as: path, recipients: settings.recipients) { returned in
+                guard try Files.read(returned) == Files.read("\(folder)/trial") else {
+                    throw CommandFailure("\(path) came back with other data")
+                }
+            }
+            _ = try remote.names(in: settings.remote)
+            try remote.delete(path)
+        }
+    }
+}
+
+extension OffsiteMaster {
+    /// A master that has not begun its trial by then is down, or of an earlier build.
+    private static let beginSecondsMax: Int = 15
+    private static let trialSecondsMax: Int = 600
+
+    /// Throws unless the service of each master that answers could make a backup with these settings.
+    func requireTrials(_ settings: OffsiteSettings) async throws {
+        let request = OffsiteRequest(id: String(UInt64.random(in: 0 ... .max), radix: 16), settings)
+        try await write(OffsiteRequest.key, request.tree)
+        let tally: OffsiteAnswer.Tally = try await awaitAnswers(to: request)
+        try await removeAll(below: OffsiteRequest.prefix)
+        guard tally.failures.isEmpty else {
+            throw CommandFailure(
+                (["the service of a master could not make this backup:"] + tally.failures).joined(separator: "\n  ")
+                    + "\nThe service writes only below its data directory. For a mounted folder, run "
+                    + "'systemctl edit tern-master', add ReadWritePaths=FOLDER under [Service], and restart it.")
+        }
+        guard tally.trying.isEmpty else {
+            throw CommandFailure(
+                "the trial on \(tally.trying.joined(separator: ", ")) has not ended within \(Self.trialSecondsMax) s. "
+                    + "A backup may be running there: see journalctl -u tern-master")
+        }
+        guard tally.passed.isEmpty || !tally.silent.isEmpty else { return }
+        let names: String = tally.passed.isEmpty ? "any master" : tally.silent.joined(separator: ", ")
+        printError("warning: the settings were not tried on \(names): it is down, or runs an earlier version")
+    }
+
+    private func awaitAnswers(to request: OffsiteRequest) async throws -> OffsiteAnswer.Tally {
+        let start: Int = monotonicMilliseconds()
+        while true {
+            try await Task.sleep(for: .milliseconds(250))
+            let seconds: Int = (monotonicMilliseconds() - start) / 1000
+            let values: [JSON] = try await readAll(below: OffsiteRequest.prefix)
+            guard values.contains(where: { OffsiteRequest($0) == request }) else {
+                throw CommandFailure("another 'tern offsite' has changed the settings meanwhile: repeat this one")
+            }
+            let tally = OffsiteAnswer.Tally(values.compactMap { OffsiteAnswer($0) }, to: request)
+            let isComplete: Bool = (tally.silent.isEmpty && !tally.passed.isEmpty) || seconds >= Self.beginSecondsMax
+            if !tally.failures.isEmpty || (isComplete && tally.trying.isEmpty) || seconds >= Self.trialSecondsMax {
+                return tally
+            }
+        }
+    }
+}
