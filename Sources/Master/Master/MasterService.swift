@@ -30,6 +30,7 @@ struct MasterService: HTTPService {
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
     let serving: ServingCertificate
+    let trials: MasterTrials
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
     let health: HealthWatch
@@ -157,6 +158,7 @@ struct MasterService: HTTPService {
             status["apiAddress", "address"] = .string(address.description)
             status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
         }
+        status["trials"] = .array(trials.current.map(\.tree))
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(
             monitor.troubles.map {
