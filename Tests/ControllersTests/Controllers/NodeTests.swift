@@ -4,6 +4,12 @@ import Testing
 
 private func view(_ node: JSON) -> NodeView { NodeView(node) }
 
+private func liveness(after silence: Int64) -> Liveness {
+    var health = NodeHealth()
+    health.hear("w", grace: 8000, now: 0, wall: 0)
+    return health.liveness(of: view(node("w")), NodeLifecycleOptions(), writeDelay: 0, now: silence)
+}
+
 struct NodeLifecycleTests {
     private func plan(_ nodes: [JSON], silent: [String: Int64] = [:], pods: [JSON] = []) -> [Change] {
         var memory = NodeMemory()
@@ -15,7 +21,7 @@ struct NodeLifecycleTests {
         pods: [JSON] = []
     ) -> [Change] {
         let round = NodeLifecyclePlan(NodeLifecycleOptions(), now: now).round(
-            nodes.map(view), &memory, silence: { silent[$0] ?? 0 },
+            nodes.map(view), &memory, liveness: { liveness(after: silent[$0] ?? 0) },
             pods: { name in pods.map { PodView($0) }.filter { $0.nodeName == name } })
         return round.nodes.flatMap(\.changes)
     }
@@ -95,7 +101,7 @@ struct NodeLifecycleTests {
         var memory = NodeMemory()
         func round(_ silent: [String: Int64]) -> NodeLifecyclePlan.Round {
             NodeLifecyclePlan(NodeLifecycleOptions(), now: epoch).round(
-                nodes, &memory, silence: { silent[$0] ?? 0 }, pods: { _ in [] })
+                nodes, &memory, liveness: { liveness(after: silent[$0] ?? 0) }, pods: { _ in [] })
         }
         #expect(!round(["w1": 60_000, "w2": 60_000]).restartsGrace)
         #expect(round(["w1": 60_000]).restartsGrace)

@@ -35,7 +35,7 @@ struct ReplacementTests {
     @Test func `a node that may be booting gets no new pods, and keeps its own`() {
         var memory = NodeMemory()
         let round = NodeLifecyclePlan(NodeLifecycleOptions(), now: epoch, booting: ["w1"]).round(
-            [NodeView(node("w1")), NodeView(node("w2"))], &memory, silence: { $0 == "w1" ? 20 * second : 0 },
+            [NodeView(node("w1")), NodeView(node("w2"))], &memory, liveness: { $0 == "w1" ? .lost : .heard },
             pods: { _ in [] })
         var effects: [String] = []
         for case .patch(.nodes, _, nil, _, let patch) in round.nodes.flatMap(\.changes) {

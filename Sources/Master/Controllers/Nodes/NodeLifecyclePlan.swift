@@ -1,6 +1,6 @@
 // The logic of the node lifecycle controller. It marks silent nodes as Unknown, turns conditions into taints, and marks
 // the pods of silent nodes as not ready. It plans for all nodes at once, because the action on one node depends on the
-// health of its zone. No I/O: the time and the heartbeat ages are arguments.
+// health of its zone. No I/O: the time and each node's liveness are arguments.
 
 import API
 
@@ -78,12 +78,12 @@ package struct NodeLifecyclePlan: Sendable {
         package var restartsGrace = false
     }
 
-    /// Plans one round for all nodes. Given a node's name, `silence` returns the milliseconds since its last heartbeat,
-    /// and `pods` returns its pods.
+    /// Plans one round for all nodes. Given a node's name, `liveness` says whether it counts as alive, and `pods`
+    /// returns its pods.
     package func round(
-        _ nodes: [NodeView], _ memory: inout NodeMemory, silence: (String) -> Int64, pods: (String) -> [PodView]
+        _ nodes: [NodeView], _ memory: inout NodeMemory, liveness: (String) -> Liveness, pods: (String) -> [PodView]
     ) -> Round {
-        let silent = Set(nodes.filter { isSilent($0, silence($0.name)) }.map(\.name))
+        let silent = Set(nodes.filter { liveness($0.name) == .lost }.map(\.name))
         func ready(_ node: NodeView) -> String { silent.contains(node.name) ? "Unknown" : node.ready }
         let countedForZoneHealth = nodes.filter { $0.labels["node.kubernetes.io/exclude-disruption"] == nil }
         var round = Round()
@@ -117,11 +117,6 @@ package struct NodeLifecyclePlan: Sendable {
         let about = ObjectReference(
             apiVersion: "v1", kind: "Node", namespace: "", name: name, uid: uid, resourceVersion: "")
         return NodeChanges(node: name, changes: [.event(NewEvent(about, reason, message))])
-    }
-
-    private func isSilent(_ node: NodeView, _ silence: Int64) -> Bool {
-        let hasReported = node.conditions["Ready"] != nil
-        return silence > (hasReported ? options.gracePeriodMilliseconds : options.startupGracePeriodMilliseconds)
     }
 
     /// Sets the conditions that the kubelet reports to Unknown, unless they already are.

@@ -74,11 +74,13 @@ struct NodeLoops: ControllerArea {
         let options = setup.options
         let memory = Locked(NodeMemory())
         let settings = options.nodeLifecycle
+        let judge = LivenessJudge(health: health, options: options)
         let bootEnd: Int64 = MonotonicClock.milliseconds + settings.bootMilliseconds
         return Loop(
             "node-controller", setup,
             seed: {
                 memory.withLock { $0 = NodeMemory() }
+                judge.beginTerm()
                 return [Self.allNodesKey]
             }
         ) { _, leader in
@@ -92,25 +94,19 @@ struct NodeLoops: ControllerArea {
             // Set before the cache is read, so that any later change clears it.
             let wasSettled = isSettled.withLock { exchange(&$0, with: true) }
             if wasSettled, longestSilence <= settings.gracePeriodMilliseconds, memory.withLock({ $0.hasSeenRound }) {
+                judge.logSkippedRound(caches.nodes, now: steady)
                 return ReconcileResult(requeueAfter: settings.monitorPeriodMilliseconds)
             }
             let nodes = caches.nodes.all
-            // A renewal whose answer came too late conflicts, reads the Lease and writes again: three turns.
-            let allowance: Int64 = 3 * options.writeDelay()
-            let silences = health.withLock { health in
-                let silences = Dictionary(
-                    nodes.map {
-                        ($0.name, health.silence(of: $0, grace: settings.gracePeriodMilliseconds, now: steady))
-                    }, uniquingKeysWith: { $1 })
-                // A Lease may outlive its Node.
-                health.forget(seenBefore: steady - settings.gracePeriodMilliseconds) { silences[$0] == nil }
-                return silences
-            }
+            let liveness: [String: Liveness] = judge.liveness(of: nodes, now: steady)
+            // A Lease may outlive its Node.
+            health.withLock { $0.forget(seenBefore: steady - settings.gracePeriodMilliseconds) { liveness[$0] == nil } }
             let booting: Set<String> =
-                steady < bootEnd ? Set(silences.keys).subtracting(health.withLock { $0.renewed }) : []
+                steady < bootEnd ? Set(liveness.keys).subtracting(health.withLock { $0.renewed }) : []
+            judge.log(nodes, liveness, booting: booting, now: steady)
             let round = memory.withLock { memory in
                 NodeLifecyclePlan(settings, now: now, booting: booting).round(
-                    nodes, &memory, silence: { max(0, (silences[$0] ?? 0) - allowance) },
+                    nodes, &memory, liveness: { liveness[$0] ?? .heard },
                     pods: { caches.pods.values("node:\($0)") })
             }
             if !round.nodes.isEmpty || nodes.contains(where: { $0.ready != "True" }) {

@@ -36,6 +36,8 @@ package struct ControllerOptions: Sendable {
     package var canTrust: @Sendable (_ client: JSON) -> Bool = { _ in true }
     /// Receives the observations for the controllers' metrics.
     package var measure: @Sendable (MetricObservation) -> Void = { _ in }
+    /// Receives the lines about nodes that are excused, lost or back.
+    package var logLiveness: (@Sendable (String) -> Void)?
     package var monitor: LoopMonitor = LoopMonitor()
     /// The longest time that a recent write took in the store, in milliseconds.
     package var writeDelay: @Sendable () -> Int64 = { 0 }

@@ -25,6 +25,7 @@ package struct NodeHealth: Sendable {
     /// The start of the current grace period for all nodes. It restarts when leadership changes, because kubelets
     /// cannot renew their Leases without a leader.
     private var graceStartedAt: Int64 = 0
+    private var graceReason: Reprieve = .newLeader
     private var lastCheckAt: Int64?
     /// Whether a new leader has yet to read the Leases. No node counts as silent meanwhile.
     private var awaitsLeases = false
@@ -36,21 +37,27 @@ package struct NodeHealth: Sendable {
 
     package init() {}
 
-    /// Restarts the grace period of all nodes. Here and below, `now` is in milliseconds of the monotonic clock.
-    package mutating func restartGrace(now: Int64) { graceStartedAt = now }
+    /// Restarts the grace period of all nodes, because one is ready after none was. Here and below, `now` is in
+    /// milliseconds of the monotonic clock.
+    package mutating func restartGrace(now: Int64) { (graceStartedAt, graceReason) = (now, .firstNodeBack) }
 
     /// Call this when leadership begins.
     package mutating func awaitLeases() { awaitsLeases = true }
 
     /// Starts a new leader's grace period, because it sees renewals from now on.
     package mutating func leasesWereListed(now: Int64) {
-        if awaitsLeases { (awaitsLeases, graceStartedAt) = (false, now) }
+        if awaitsLeases { (awaitsLeases, graceStartedAt, graceReason) = (false, now, .newLeader) }
     }
 
     /// Call this before each use of `silence`. If the previous call was at least `late` milliseconds ago, this master
     /// was stalled and may have missed heartbeats, so all nodes get a new grace period.
     package mutating func detectStall(now: Int64, late: Int64) {
-        if let lastCheckAt, now &- lastCheckAt >= late { graceStartedAt = now }
+        if let lastCheckAt, now &- lastCheckAt >= late {
+            // The first check of a term is always late.
+            let isFirstOfTerm: Bool =
+                graceReason == .newLeader && lastCheckAt < graceStartedAt && now &- graceStartedAt < late
+            (graceStartedAt, graceReason) = (now, isFirstOfTerm ? .newLeader : .stalledMaster)
+        }
         lastCheckAt = now
     }
 
@@ -88,11 +95,34 @@ package struct NodeHealth: Sendable {
         return max(0, Self.waveGraceMilliseconds - grace)
     }
 
-    /// The node's silence, less the patience or the time by which a stock kubelet's Lease outlasts the grace period.
-    func silence(of node: NodeView, grace: Int64, now: Int64) -> Int64 {
+    /// The only place that decides whether a node is lost. Each reprieve adds its time to those before it, and the
+    /// first one that reaches `now` is the reason. `writeDelay` is the longest time that a recent write took.
+    package func liveness(
+        of node: NodeView, _ options: NodeLifecycleOptions, writeDelay: Int64, now: Int64
+    ) -> Liveness {
+        let grace: Int64 = options.gracePeriodMilliseconds
+        let limit: Int64 = node.conditions["Ready"] == nil ? options.startupGracePeriodMilliseconds : grace
+        let wave: Int64 = patience(grace: grace, now: now)
         let lease: Int64 = node.isStock ? leaseMilliseconds[node.name] ?? Self.stockLeaseMilliseconds : 0
-        return max(0, silence(of: node.name, now: now) - max(patience(grace: grace, now: now), lease - grace))
+        let reprieves: [(reason: Reprieve, milliseconds: Int64)] = [
+            (awaitsLeases ? .newLeader : graceReason, grace), (.neverReported, limit - grace),
+            (wave >= lease - grace ? .manyLate : .stockLease, max(wave, lease - grace)),
+            // A renewal whose answer came too late conflicts, reads the Lease and writes again: three turns.
+            (.slowDisk, 3 * writeDelay)
+        ]
+        var end: Int64 = now - silence(of: node.name, now: now)
+        let deadline: Int64 = reprieves.reduce(end) { $0 + $1.milliseconds }
+        if now > deadline { return .lost }
+        if let seenAt = heartbeats[node.name]?.seenAt, now - seenAt <= grace { return .heard }
+        for (reason, milliseconds) in reprieves {
+            end += milliseconds
+            if now <= end { return .excused(reason, until: deadline) }
+        }
+        preconditionFailure("no reprieve of \(reprieves) reaches \(now), although the deadline is \(deadline)")
     }
+
+    /// Whether every node that was observed has sent a heartbeat since this time.
+    func hasHeardAll(since time: Int64) -> Bool { heartbeats.values.allSatisfy { $0.seenAt >= time } }
 
     package mutating func forget(_ node: String) {
         renewed.remove(node)

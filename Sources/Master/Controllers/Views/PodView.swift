@@ -4,6 +4,12 @@
 import Fencing
 import API
 
+/// Why the controllers take a pod from its node. The raw value is the reason of the condition `DisruptionTarget`.
+package enum PodRemoval: String, Sendable {
+    case taint = "DeletionByTaintManager"
+    case fence = "Fenced"
+}
+
 /// The owner reference with `controller: true`.
 package struct Owner: Sendable, Hashable {
     package var apiVersion: String
@@ -94,6 +100,7 @@ package final class PodView: Sendable {
     let markedForDisruptionAt: Int64?
     /// Whether the pod is being deleted and says that a taint of its node is the reason.
     let isEvictedByTaint: Bool
+    let removal: PodRemoval?
     let awaitsReplacement: Bool
 
     package init(_ json: JSON) {
@@ -139,6 +146,8 @@ package final class PodView: Sendable {
         programStart = container?["state", "running", "startedAt"]?.string
         isProgramReady = container?["ready"]?.bool ?? false
         isEvictedByTaint = isBeingDeleted && json.condition("DisruptionTarget")?["reason"] == "DeletionByTaintManager"
+        let disruption: JSON? = json.condition("DisruptionTarget")
+        removal = disruption?["status"] == "True" ? disruption?["reason"]?.string.flatMap(PodRemoval.init) : nil
         awaitsReplacement = Replacement(of: json) == .awaited
         isEdited = json.generation > 1
         isFenceable = FenceTerms.applies(to: json)

@@ -1,0 +1,18 @@
+// Tells other parts of a master about the changes in the controllers' caches that belong into the cluster's history.
+// The handlers are called on every master, in the order of the changes, and must not block.
+
+extension Caches {
+    /// Calls the handler when a node is added or deleted, or changes its readiness or its version.
+    package func onNodeChange(_ handler: @escaping @Sendable () -> Void) {
+        nodes.onChange { _, old, new in
+            if old?.ready != new?.ready || old?.kubeletVersion != new?.kubeletVersion { handler() }
+        }
+    }
+
+    /// Calls the handler when the controllers begin to take a pod from its node.
+    package func onRemoval(_ handler: @escaping @Sendable (PodView, PodRemoval) -> Void) {
+        pods.onChange { _, old, new in
+            if let old, let new, old.removal == nil, let removal = new.removal { handler(new, removal) }
+        }
+    }
+}
