@@ -25,7 +25,7 @@ struct Tern: AsyncParsableCommand {
                 name: "Backup and repair",
                 subcommands: [
                     DoctorCommand.self, DrillCommand.self, TraceCommand.self, BackupCommand.self, OffsiteCommand.self,
-                    RestoreCommand.self, UndeleteCommand.self
+                    RestoreCommand.self, UndeleteCommand.self, HistoryCommand.self
                 ]),
             CommandGroup(name: "Store", subcommands: [KVCommand.self, MemberCommand.self, SnapshotCommand.self]),
             CommandGroup(

@@ -26,6 +26,11 @@ extension ClusterTests {
         try await cluster.eventually("what was there before is there") {
             try cluster.attempt("get", "configmap", "before").status == 0
         }
+        try await cluster.eventually("the history has the election and the loss") {
+            let history = try cluster.tern("history", "--since", "10m")
+            return history.contains("the process of the leader \(leader) ended")
+                && history.contains("Master \(leader) does not answer")
+        }
         try cluster.tern("start", leader)
         try await cluster.eventually("the killed one caught up") { try self.isWhole() }
     }

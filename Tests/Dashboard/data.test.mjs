@@ -72,7 +72,7 @@ const tests = {
     assert.deepEqual([0.0004, 0.25, 3.456, 300].map(data.took), ["0.4 ms", "250 ms", "3.46 s", "5 min"]);
   },
   "no script of the page reads texts as HTML"() {
-    for (const name of ["app.js", "views.js", "pod.js", "live.js", "data.js"]) {
+    for (const name of ["app.js", "views.js", "pod.js", "live.js", "data.js", "history.js"]) {
       const text = readFileSync(new URL(name, folder), "utf8");
       assert.doesNotMatch(text, /innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(/, name);
     }

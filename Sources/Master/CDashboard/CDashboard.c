@@ -15,6 +15,9 @@ static const unsigned char views[] = {
 static const unsigned char pod[] = {
 #embed "page/pod.js"
 };
+static const unsigned char history[] = {
+#embed "page/history.js"
+};
 static const unsigned char live[] = {
 #embed "page/live.js"
 };
@@ -30,6 +33,7 @@ static const struct tern_dashboard_file files[] = {
     {"app.js", SCRIPT, app, sizeof app},
     {"views.js", SCRIPT, views, sizeof views},
     {"pod.js", SCRIPT, pod, sizeof pod},
+    {"history.js", SCRIPT, history, sizeof history},
     {"live.js", SCRIPT, live, sizeof live},
     {"data.js", SCRIPT, data, sizeof data},
 };

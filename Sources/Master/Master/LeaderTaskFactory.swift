@@ -22,6 +22,7 @@ struct LeaderTaskFactory {
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
     let peers: MasterPeers
+    let history: HistoryTask
     let group: any EventLoopGroup
     let logger: Logger
 
@@ -53,6 +54,7 @@ struct LeaderTaskFactory {
                 caches: controllers.caches, group: group, logger: logger)
         case .encryption: encryption
         case .handover: makeHandover(scheduler)
+        case .history: history
         case .strikes: StrikeTask(replica, logger)
         case .offsite: configuration.machine.offsiteCommand.map { OffsiteTask(command: $0, replica, logger) }
         case .identityLeases:

@@ -41,6 +41,7 @@ package final class MasterNode: Sendable {
     private let componentServers = Mutex<[HTTPServer]>([])
     private let leaderTasks: LeaderTasks
     private let watchdog: LoopWatchdog
+    private let history: HistoryTask
     private let recordUpdater: ClusterRecordUpdater
     /// Queries the other masters.
     private let peers: MasterPeers
@@ -126,13 +127,15 @@ package final class MasterNode: Sendable {
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
         options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
         options.monitor = watchdog.monitor
+        options.logLiveness = { [logger = logger.forComponent("kube-controller-manager")] in logger.notice("\($0)") }
         let controllers = ControllerGroup(client: controllerClient, options: options)
+        history = HistoryTask(configuration, replica, controllers.caches, peers, serving, logger)
         http = Self.httpServer(
             configuration, serving,
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
                 configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, serving: serving,
+                monitor: watchdog.monitor, serving: serving, history: history,
                 returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
                 heartbeats: HeartbeatService(
                     controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent)),
@@ -144,7 +147,7 @@ package final class MasterNode: Sendable {
                 configuration: configuration, identity: identity, replica: replica, server: server,
                 version: settings.gitVersion, controllers: controllers,
                 schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, peers: peers, group: group, logger: logger
+                monitor: watchdog.monitor, peers: peers, history: history, group: group, logger: logger
             ).all())
         recordUpdater = ClusterRecordUpdater(
             directory: configuration.identityDirectory, replica: replica, logger: logger)

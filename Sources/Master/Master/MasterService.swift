@@ -28,6 +28,7 @@ struct MasterService: HTTPService {
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
     let serving: ServingCertificate
+    let history: HistoryTask
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
@@ -119,6 +120,10 @@ struct MasterService: HTTPService {
         switch (request.method, request.path) {
         case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
+        case ("GET", HistoryStore.path):
+            do throws(StatusError) {
+                sendJSON(response, 200, try HistoryStore(replica).answer(since: request.query("since")))
+            } catch { sendJSON(response, error.code, error.status) }
         case ("GET", Dashboard.writesPath):
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
         case ("GET", ClusterSettings.path): sendJSON(response, 200, settingsJSON)
@@ -141,6 +146,7 @@ struct MasterService: HTTPService {
             status["apiAddress", "address"] = .string(address.description)
             status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
         }
+        status[HistoryTask.statusField] = history.report
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(
             monitor.troubles.map {

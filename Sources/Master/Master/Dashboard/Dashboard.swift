@@ -16,12 +16,16 @@ struct Dashboard: MasterPages {
     let replica: Replica
     let peers: MasterPeers
 
-    /// Handles `/dashboard/`, `masters`, `pods/NAMESPACE/NAME` and the static files. Returns nil for any other path.
+    /// Handles `/dashboard/`, `masters`, `history`, `pods/NAMESPACE/NAME` and the static files; nil for other paths.
     func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPServerResponse? {
         let path = request.path
         switch (path.first, path.count) {
         case (nil, _): return DashboardFiles.answer("index.html")
         case ("masters", 1): return jsonResponse(await masters())
+        case ("history", 1):
+            // The history repeats what Events of all namespaces said.
+            try request.require(.events, namespace: "", name: "")
+            return jsonResponse(try HistoryStore(replica).answer(since: nil))
         case ("pods", 3): return jsonResponse(try await trace(request, namespace: path[1], name: path[2]))
         case (let name?, 1): return DashboardFiles.answer(name)
         default: return nil

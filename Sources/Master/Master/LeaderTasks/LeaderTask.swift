@@ -24,6 +24,7 @@ package struct LeaderTerm: Sendable {
 package enum LeaderTaskName: String, CaseIterable, Sendable {
     case controllers, scheduler, remoteAPIs, bootstrap, components, encryption, handover, strikes, offsite
     case identityLeases
+    case history
 }
 
 /// Work that only the leading master does.
