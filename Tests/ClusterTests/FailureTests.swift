@@ -27,6 +27,11 @@ extension ClusterTests {
             try cluster.attempt("get", "configmap", "before").status == 0
         }
         try await cluster.eventually("the killed one is no endpoint") { try self.listedMasters() == [2, 2] }
+        try await cluster.eventually("the history has the election and the loss") {
+            let history = try cluster.tern("history", "--since", "10m")
+            return history.contains("the process of the leader \(leader) ended")
+                && history.contains("Master \(leader) does not answer")
+        }
         try cluster.tern("start", leader)
         try await cluster.eventually("the killed one caught up") { try self.isWhole() }
         try await cluster.eventually("it is an endpoint again") { try self.listedMasters() == [3, 3] }

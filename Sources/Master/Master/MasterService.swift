@@ -31,6 +31,7 @@ struct MasterService: HTTPService {
     let monitor: LoopMonitor
     let serving: ServingCertificate
     let trials: MasterTrials
+    let history: HistoryTask
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
     let health: HealthWatch
@@ -128,6 +129,10 @@ struct MasterService: HTTPService {
         switch (request.method, request.path) {
         case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
+        case ("GET", HistoryStore.path):
+            do throws(StatusError) {
+                sendJSON(response, 200, try HistoryStore(replica).answer(since: request.query("since")))
+            } catch { sendJSON(response, error.code, error.status) }
         case ("GET", Dashboard.writesPath):
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
         case ("GET", ClusterSettings.path): sendJSON(response, 200, settingsJSON)
@@ -159,6 +164,7 @@ struct MasterService: HTTPService {
             status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
         }
         status["trials"] = .array(trials.current.map(\.tree))
+        status[HistoryTask.statusField] = history.report
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(
             monitor.troubles.map {
