@@ -51,7 +51,7 @@ package struct NodeLogs: Sendable {
     }
 
     private static func escaped(_ text: String) -> String {
-        text.map { ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&#34;"][$0] ?? String($0) }.joined()
+        text.unicodeScalars.map { ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&#34;"][$0] ?? String($0) }.joined()
     }
 
     /// Streams the file up to its current end, and waits while the client does not read.
