@@ -16,7 +16,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption", "LocalHosts", "Health"
+    "Drill", "Fencing", "Adoption", "LocalHosts", "Health", "WhatIf"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -221,6 +221,7 @@ let package = Package(
                 Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
         module("Sources/Master/Scheduler", uses: "API CEL Logging"),
+        module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd Objects Operations"),
@@ -262,7 +263,7 @@ let package = Package(
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
                 KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
                 Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
-                Health LocalHosts NIOCore NIOPosix
+                Health LocalHosts WhatIf NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
@@ -331,7 +332,8 @@ let package = Package(
                 Health NIOCore NIOPosix
                 """),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
-        tests("ChaosTests", uses: "ChaosCore"),
+        tests("ChaosTests", uses: "API ChaosCore Drill"),
+        tests("WhatIfTests", uses: "API WhatIf"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),
         tests(
             "ClusterTests",

@@ -57,6 +57,7 @@ func imports(_ text: String) -> Set<String> {
         ),
         ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
         ("Sources/Master/Scheduler", ["API", "CEL"]),
+        ("Sources/Master/WhatIf", ["API", "Fencing", "Scheduler", "System"]),
         ("Sources/Master/Controllers", ["API", "Fencing", "System"]),
         ("Sources/Master/Operations", ["API", "Fencing", "Health", "System"]),
         (
@@ -110,7 +111,7 @@ func imports(_ text: String) -> Set<String> {
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
         "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
-        "LocalHosts", "Health"
+        "LocalHosts", "Health", "WhatIf"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

@@ -23,6 +23,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: "A cluster's identity directory. [default: this master's]") var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?
     @Flag(help: "Show only what is wrong.") var quiet = false
+    @Flag(help: "Also say what the death of each machine would do. This causes no fault.") var whatIf = false
     @Option(name: .shortAndLong, help: "The form of the report.") var output: Output = .text
     @OptionGroup var machine: MachineServices
 
@@ -76,7 +77,9 @@ struct DoctorCommand: AsyncParsableCommand {
             report(try await checkCluster(directory, servers.split(separator: ",").map(String.init)))
             if !isHealthy && output == .text { printLine("\nThe whole cluster in a browser: tern dashboard") }
         }
-        if output == .json { printLine(Self.document(reported, isHealthy: isHealthy).text) }
+        var document = Self.document(reported, isHealthy: isHealthy)
+        if whatIf { await adviseOnLosses(layout, &document) }
+        if output == .json { printLine(document.text) }
         if !isHealthy { throw ExitCode(1) }
     }
 
