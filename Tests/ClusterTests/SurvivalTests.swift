@@ -21,16 +21,22 @@ struct SurvivalTests {
         let join = try found(cluster)
         let drill =
             "drill --pki-dir \(cluster.folder)/1/data/pki --server 10.99.0.1:6443 --fault-time 1s --pause-max 5m"
-        #expect(cluster.tern(1, drill + " --yes").contains("needs three masters"))
+        #expect(cluster.tern(1, drill + " --yes -o json").contains(#""refused":"a drill needs three masters"#))
+        let whatIf = "doctor --what-if --pki-dir \(cluster.folder)/1/data/pki --server 10.99.0.1:6443"
+        #expect(cluster.tern(1, whatIf).contains("if m1 dies: the control plane STOPS"))
         for machine in [2, 3] {
             _ = cluster.follow(join, on: machine)
             cluster.start(machine)
             try #require(cluster.hasVoters(machine), "\(cluster.log(machine))")
         }
-        #expect(
-            Shell.succeeds(cluster.inside("\(TernProgram.command) \(drill) </dev/null 2>&1 | grep -q 'not confirmed'")))
+        let page = "\(cluster.folder)/drill.html"
+        _ = Shell.run("echo earlier >\(page)")
+        let declined = "\(TernProgram.command) \(drill) --report \(page) </dev/null 2>&1 | grep -q 'not confirmed'"
+        #expect(Shell.succeeds(cluster.inside(declined)))
+        #expect(Shell.succeeds("grep -qx earlier \(page)"))
         #expect(cluster.run("kubectl --as someone create --raw /tern/machine/kill -f /dev/null").contains("Forbidden"))
-        let output = cluster.tern(1, drill + " --yes")
+        let output = cluster.tern(1, drill + " --yes --report \(page)")
+        #expect(Shell.succeeds("grep -q 'The drill passed: 7 of 7 steps' \(page)"))
         #expect(output.contains("7 struck") && output.hasSuffix("The drill passed.\n"), "\(output)")
         #expect((1...3).map(cluster.log).joined().ranges(of: "master started").count == 7)
         #expect(!cluster.run("kubectl get jobs,configmaps -n kube-system").contains("tern-drill"))

@@ -38,8 +38,17 @@ eventually 20 on one tern doctor
 step "a drill"
 is_clean() { kubectl get jobs,pods,services,configmaps -n kube-system >"$work/objects" && ! grep tern-drill "$work/objects"; }
 on one tern drill --yes --worker three --report /opt/drill.html
-grep -q '3 passed, 0 failed' "$work/one/opt/drill.html" || fail "the report lacks the verdict"
+grep -q 'The drill passed: 9 of 9 steps' "$work/one/opt/drill.html" || fail "the report lacks the verdict"
 is_clean
+
+step "a drill fails if the address cannot move"
+others=$(printf '%s\n' one two three | grep -vx "$(holder)")
+for name in $others; do on "$name" systemctl mask --quiet --now tern-address.path tern-address.service; done
+refused 'no other master took the shared address' on one tern drill --yes --pause-max 30s
+for name in $others; do
+  on "$name" sh -c 'systemctl unmask --quiet tern-address.path tern-address.service; systemctl start tern-address.path'
+done
+eventually 60 on one tern doctor
 
 step "a drill that is killed while the leader is frozen leaves nothing"
 on one systemd-run --quiet --unit=drill tern drill --yes
@@ -50,12 +59,15 @@ eventually 30 refused 'another drill' on two tern drill --yes
 eventually 150 is_clean
 on two sh -c 'echo TERN_MASTER_OPTIONS=--no-drills >>/etc/tern/master.env; systemctl restart tern-master'
 eventually 30 refused 'two runs with --no-drills' on one tern drill --yes
+on two sh -c 'sed -i /=--no-drills/d /etc/tern/master.env; systemctl restart tern-master'
+eventually 30 on one tern doctor
 
 step "an upgrade"
 if [ -n "${NEWER:-}" ]; then
   for name in one two three; do cp "$NEWER" "$work/$name/opt/newer.deb"; done
   on one apt-get install -y /opt/newer.deb >/dev/null
   refused 'tern backup' on one tern upgrade apply
+  refused 'tern upgrade apply' on two tern drill --yes
   on one tern backup /var/backups/tern
   refused 'on every machine first' on one tern upgrade apply
   everywhere apt-get install -y /opt/newer.deb

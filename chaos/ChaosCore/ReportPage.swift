@@ -2,28 +2,47 @@
 // findings. Shapes are SVG that stretches with the page; words are HTML, so that they stay readable on a phone.
 
 package struct ReportPage: Sendable {
+    /// The headline, the facts and the table of steps of a run that has a verdict for each fault.
+    package struct Summary: Sendable {
+        let headline: String
+        let facts: [(name: String, value: String)]
+        let headings: [String]
+        /// The last cell of a row is its verdict.
+        let rows: [(cells: [String], hasPassed: Bool)]
+
+        package init(
+            headline: String, facts: [(name: String, value: String)], headings: [String],
+            rows: [(cells: [String], hasPassed: Bool)]
+        ) {
+            (self.headline, self.facts, self.headings, self.rows) = (headline, facts, headings, rows)
+        }
+    }
+
     private let record: RunRecord
+    private let summary: Summary?
     private static let findingsShownMax = 20
     private static let strikesShownMax = 200
 
-    package init(_ record: RunRecord) { self.record = record }
+    package init(_ record: RunRecord, _ summary: Summary? = nil) { (self.record, self.summary) = (record, summary) }
 
     package var html: String {
         let verdict = record.failed == 0 ? "good" : "bad"
+        let headline = Self.escape(summary?.headline ?? "\(record.passed) passed, \(record.failed) failed")
         return """
             <!doctype html>
             <html lang="en">
             <head>
             <meta charset="utf-8">
             <meta name="viewport" content="width=device-width, initial-scale=1">
-            <title>Chaos: \(record.passed) passed, \(record.failed) failed</title>
+            <title>\(summary == nil ? "Chaos: " : "")\(headline)</title>
             <style>\(Self.style)</style>
             </head>
             <body>
             <main>
-            <h1><span class="\(verdict)">\(record.passed) passed, \(record.failed) failed</span></h1>
+            <h1><span class="\(verdict)">\(headline)</span></h1>
             <p class="quiet">\(Self.escape(record.date)), \(Self.duration(record.length)), \
             \(record.strikes.count) faults. Repeat it: <code>\(Self.escape(record.command))</code></p>
+            \(summary.map(Self.tables) ?? "")
             <h2>Faults over requests to the API</h2>
             \(chart)
             <h2>Checks</h2>
@@ -120,6 +139,24 @@ package struct ReportPage: Sendable {
 
     // MARK: tables
 
+    private static func tables(_ summary: Summary) -> String {
+        let facts = summary.facts.map { "<tr><th>\(escape($0.name))</th><td>\(escape($0.value))</td></tr>" }
+        let rows = summary.rows.map { row in
+            let cells = row.cells.dropLast().map { "<td>\(escape($0))</td>" }.joined()
+            let verdict = "<td class=\"\(row.hasPassed ? "good" : "bad")\">\(escape(row.cells.last ?? ""))</td>"
+            return "<tr>\(cells)\(verdict)</tr>"
+        }
+        return """
+            <h2>Cluster</h2>
+            <div class="scroll"><table>\(facts.joined(separator: "\n"))</table></div>
+            <h2>Steps</h2>
+            <div class="scroll"><table>
+            <tr>\(summary.headings.map { "<th>\(escape($0))</th>" }.joined())</tr>
+            \(rows.joined(separator: "\n"))
+            </table></div>
+            """
+    }
+
     private var checks: String {
         let items = record.checks.map { check in
             let shown = check.findings.kept.prefix(Self.findingsShownMax).map { finding in
@@ -163,15 +200,16 @@ package struct ReportPage: Sendable {
             ? "\(all / 60):\(two(all % 60))" : "\(all / 3600):\(two(all / 60 % 60)):\(two(all % 60))"
     }
 
+    /// It goes by scalars, because a `Character` can join `<` with its neighbour, and a browser does not.
     static func escape(_ text: String) -> String {
         var escaped = ""
-        for character in text {
-            switch character {
+        for scalar in text.unicodeScalars {
+            switch scalar {
             case "&": escaped += "&amp;"
             case "<": escaped += "&lt;"
             case ">": escaped += "&gt;"
             case "\"": escaped += "&quot;"
-            default: escaped.append(character)
+            default: escaped.unicodeScalars.append(scalar)
             }
         }
         return escaped

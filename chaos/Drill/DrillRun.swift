@@ -7,14 +7,15 @@ package final class DrillRun {
     package private(set) var steps: [DrillStep] = []
     private let journal: Journal = Journal()
     private let registers: Registers
+    private let address: AddressClient?
     private let pauseMax: Int
     private var canary: Canary
     private var tasks: [Task<Void, Never>] = []
     private var requests: [Canary.Count] = []
 
     /// Call `close` afterwards, whatever happens. Each `client` must have connections of its own.
-    package init(pauseMax: Int, masters: Int, client: () throws -> RESTClient) async throws {
-        self.pauseMax = pauseMax
+    package init(pauseMax: Int, masters: Int, address: AddressClient?, client: () throws -> RESTClient) async throws {
+        (self.pauseMax, self.address) = (pauseMax, address)
         canary = try await Canary(claimingWith: try client())
         var settings: Registers.Settings = Registers.Settings(namespace: Canary.namespace, writers: masters)
         (settings.owner, settings.pauseMilliseconds) = (canary.owner, 10)
@@ -32,20 +33,26 @@ package final class DrillRun {
         try await canary.start(at: places, image: image)
         try await registers.prepare()
         tasks.append(Task { [registers] in await registers.run() })
+        if let address { tasks.append(Task { [journal] in await address.run(journal) }) }
         try await Task.sleep(for: .seconds(2))
+        _ = try await addressHolder()
         requests = try await canary.counts()
     }
 
+    /// The master that answers at the shared address now; nil if the cluster has none.
+    package func addressHolder() async throws -> String? { try await address?.holder(journal) }
+
     /// `fault` returns when it has ended. `heal` returns nil when the cluster is whole, or else why it is not.
     package func strike(
-        _ name: String, _ machine: String, touchesWorkers: Bool, fault: () async throws -> Void,
-        heal: () async throws -> String?
+        _ name: String, _ machine: String, touchesWorkers: Bool, movesAddress: Bool,
+        fault: () async throws -> Void, heal: () async throws -> String?
     ) async throws -> DrillStep {
         var step: DrillStep = DrillStep(
             Strike(name: name, hosts: [machine], began: journal.now, touchesWorkers: touchesWorkers), pauseMax: pauseMax
         )
         let (failures, wrongValues): (Int, Int) = (journal.failures, registers.wrongValues)
         let number: Int = journal.begin(step.strike)
+        address?.begin(step.strike.began)
         try await fault()
         step.strike.ended = journal.now
         step.unhealed = try await heal()
@@ -55,6 +62,7 @@ package final class DrillRun {
             try await Task.sleep(for: .seconds(1))
         } while journal.worstGap == nil && journal.now < step.strike.began + pauseMax
         step.strike.gap = journal.worstGap
+        step.address = address?.effect(at: journal.now, mustMove: movesAddress)
         journal.change(number) { $0 = step.strike }
         (step.failedCalls, step.wrongValues) = (journal.failures - failures, registers.wrongValues - wrongValues)
         for _ in 0..<10 where step.failedRequests == nil {

@@ -3,10 +3,6 @@ import API
 import ChaosCore
 
 package struct DrillStep: Sendable {
-    package static let heading: String = columns([
-        "FAULT", "WRITES PAUSED", "FAILED: API", "SERVICE", "LOST OR DOUBLED", "VERDICT"
-    ])
-
     package var strike: Strike
     package var failedCalls: Int = 0
     /// Requests of pods to the Service; nil if the pods cannot be asked.
@@ -14,6 +10,8 @@ package struct DrillStep: Sendable {
     package var wrongValues: Int = 0
     /// Why the cluster was not whole again in time.
     package var unhealed: String?
+    /// nil if the cluster has no shared address.
+    package var address: AddressEffect?
     private let pauseMax: Int
 
     package init(_ strike: Strike, pauseMax: Int) { (self.strike, self.pauseMax) = (strike, pauseMax) }
@@ -25,30 +23,53 @@ package struct DrillStep: Sendable {
         if strike.gap ?? .max > pauseMax { faults.append("writes paused for more than \(pauseMax) ms") }
         if failedRequests == nil { faults.append("a pod of the canary reports no new answers") }
         if failedRequests ?? 0 > 0, !strike.touchesWorkers { faults.append("requests to the Service failed") }
+        guard let address else { return faults }
+        if address.pause ?? .max > pauseMax {
+            faults.append("the shared address did not answer for more than \(pauseMax) ms")
+        }
+        if address.mustMove, address.holders.isSubset(of: strike.hosts) {
+            faults.append("no other master took the shared address; on each of them: systemctl status tern-address")
+        }
         return faults
     }
 
-    package var line: String {
-        Self.columns([
-            strike.title, strike.gap.map { "\($0) ms" } ?? "no write", "\(failedCalls)",
-            failedRequests.map { "\($0)" } ?? "?",
-            "\(wrongValues)", faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")
-        ])
+    static func headings(hasAddress: Bool) -> [String] {
+        ["FAULT", "WRITES PAUSED", "FAILED: API", "SERVICE", "LOST OR DOUBLED"] + (hasAddress ? ["ADDRESS PAUSED"] : [])
+            + ["VERDICT"]
     }
+
+    var cells: [String] {
+        let measured: [String] = [
+            strike.title, strike.gap.map { "\($0) ms" } ?? "no write", "\(failedCalls)",
+            failedRequests.map { "\($0)" } ?? "?", "\(wrongValues)"
+        ]
+        let shared: [String] = address.map { [$0.pause.map { "\($0) ms" } ?? "no answer"] } ?? []
+        return measured + shared + [faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")]
+    }
+
+    package static func heading(hasAddress: Bool) -> String { columns(headings(hasAddress: hasAddress)) }
+    package var line: String { Self.columns(cells) }
 
     package var tree: JSON {
         func number(_ value: Int?) -> JSON { value.map { .int(Int64($0)) } ?? .null }
-        return [
+        var tree: JSON = [
             "fault": .string(strike.name), "machine": .string(strike.hosts.joined()),
             "pauseMilliseconds": number(strike.gap),
             "failedAPIRequests": number(failedCalls), "failedServiceRequests": number(failedRequests),
             "lostOrDoubled": number(wrongValues), "passed": .bool(faults.isEmpty),
             "reasons": .array(faults.map { .string($0) })
         ]
+        if let address {
+            tree["addressPauseMilliseconds"] = number(address.pause)
+            tree["addressHolders"] = .array(address.holders.sorted().map { .string($0) })
+        }
+        return tree
     }
 
     private static func columns(_ cells: [String]) -> String {
-        zip(cells, [28, 13, 11, 7, 15, 0]).map { $0 + String(repeating: " ", count: max(0, $1 - $0.count)) }.joined(
-            separator: "  ")
+        let padded: [String] = zip(cells.dropLast(), [28, 13, 11, 7, 15, 14]).map {
+            $0 + String(repeating: " ", count: max(0, $1 - $0.count))
+        }
+        return (padded + cells.suffix(1)).joined(separator: "  ")
     }
 }

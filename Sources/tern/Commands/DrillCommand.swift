@@ -8,6 +8,7 @@ import Drill
 import Glibc
 import Logging
 import Master
+import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
@@ -20,7 +21,8 @@ struct DrillCommand: AsyncParsableCommand {
         commandName: "drill", abstract: "Test that this cluster survives the failure of a master.",
         discussion: """
             Run it on a master. While test clients work, it moves leadership, restarts each master, and kills, \
-            freezes and cuts off the leader. Each fault ends by a timer on its machine. Exits with 1 unless all passed.
+            freezes and cuts off the leader. It also freezes the master that holds a shared address. Each fault ends \
+            by a timer on its machine. Exits with 1 unless all passed.
             """)
 
     @Flag(help: "Do not ask for a confirmation.") var yes: Bool = false
@@ -38,6 +40,8 @@ struct DrillCommand: AsyncParsableCommand {
     /// The node becomes NotReady, and is back before its pods are evicted or fenced.
     private static let workerSeconds: Int = 12
     private static let healSeconds: Int = 120
+    /// The holder of the shared address is frozen at least so long, which is time enough for the address to move.
+    private static let holderSecondsMin: Int = 5
 
     private struct Fault {
         let name: String
@@ -46,6 +50,10 @@ struct DrillCommand: AsyncParsableCommand {
         /// nil: the master that leads at that time.
         var member: MemberVersion?
         var seconds: Int = 1
+        /// It strikes the master that holds the shared address at that time, and not the leader.
+        var movesAddress: Bool = false
+
+        var restarts: Bool { action == .restart || action == .kill }
     }
 
     func validate() throws {
@@ -55,6 +63,19 @@ struct DrillCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let result: DrillReport
+        do { result = try await drill() } catch {
+            if output == .json { printLine(DrillReport.tree(refusal: "\(error)").text) }
+            throw error
+        }
+        printLine(output == .json ? result.tree.text : result.text)
+        if let report { try Files.writeInPlace(Array(result.html.utf8), to: report) }
+        guard result.hasPassed else { throw ExitCode(1) }
+    }
+
+    /// Throws only before the first fault.
+    private func drill() async throws -> DrillReport {
+        if let report { try Self.requireWritable(report) }
         let machines: ClusterMachines = try connect()
         let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
         let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }.sorted {
@@ -68,18 +89,44 @@ struct DrillCommand: AsyncParsableCommand {
         }
         let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
         let workers: [MemberVersion] = nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) }
-        let faults: [Fault] = try faults(masters, workers)
+        let address: String? = try await machines.connection.controlPlaneNames().sharedAddress?.description
+        let faults: [Fault] = try faults(masters, workers, hasAddress: address != nil)
         let places: [Canary.Place] = try await survey(masters + workers, machines)
-        if let report { try Files.writeInPlace([], to: report) }
+        for master in masters { try await requireNoUpgrade(of: master, machines) }
+        let subject = DrillReport.Subject(
+            masters: masters.map { ($0.name, $0.host) },
+            authority: try NodeJoin.hash(ofAuthority: machines.connection.authorityPEM),
+            versions: masters.compactMap(Self.program), sharedAddress: address)
         try confirm(faults)
         Signals.installHandlers()
-        let drill: Task<Bool, any Error> = Task { try await perform(faults, masters, places, machines) }
+        let drill: Task<DrillReport, any Error> = Task {
+            let (record, steps) = try await perform(faults, masters, places, address, machines)
+            return DrillReport(subject, record, steps)
+        }
         Task {
             await Signals.wait()
             for number in [SIGINT, SIGTERM] { signal(number, SIG_DFL) }
             drill.cancel()
         }
-        guard try await drill.value else { throw ExitCode(1) }
+        return try await drill.value
+    }
+
+    /// Leaves the file as it is, because the drill may not take place.
+    private static func requireWritable(_ path: String) throws {
+        guard !Files.isDirectory(path) else { throw FileError("write", path, EISDIR) }
+        let folder: String = path.utf8.contains(UInt8(ascii: "/")) ? Files.parent(of: path) + "/" : "."
+        guard Glibc.access(Files.exists(path) ? path : folder, W_OK) == 0 else { throw FileError("write", path) }
+    }
+
+    private static func program(of master: MemberVersion) -> String? {
+        master.version.map { UpgradePlan.name($0, master.build) }
+    }
+
+    private func requireNoUpgrade(of master: MemberVersion, _ machines: ClusterMachines) async throws {
+        let installed: String? = try await machines.facts(of: master, withInstalled: true)?["installed"]?.string
+        let refusal: String? = PendingUpgrade.refusal(
+            master: master.name, running: Self.program(of: master), installed: installed)
+        if let refusal { throw CommandFailure(refusal) }
     }
 
     private func connect() throws -> ClusterMachines {
@@ -92,7 +139,7 @@ struct DrillCommand: AsyncParsableCommand {
             identity: layout.pki, connection: try layout.connectToMasters(), environment: .development)
     }
 
-    private func faults(_ masters: [MemberVersion], _ workers: [MemberVersion]) throws -> [Fault] {
+    private func faults(_ masters: [MemberVersion], _ workers: [MemberVersion], hasAddress: Bool) throws -> [Fault] {
         var faults: [Fault] =
             [Fault(name: "move leadership")]
             + masters.map { Fault(name: "restart a master", action: .restart, member: $0) }
@@ -101,6 +148,10 @@ struct DrillCommand: AsyncParsableCommand {
             Fault(name: "freeze the leader", action: .freeze, seconds: faultTime.seconds),
             Fault(name: "cut off the leader", action: .cutOff, seconds: faultTime.seconds)
         ]
+        if hasAddress {
+            let seconds: Int = max(faultTime.seconds, Self.holderSecondsMin)
+            faults.append(Fault(name: "freeze address holder", action: .freeze, seconds: seconds, movesAddress: true))
+        }
         guard let worker else { return faults }
         guard let member = workers.first(where: { $0.name == worker }) else {
             throw CommandFailure("the cluster has no Tern worker '\(worker)'")
@@ -139,20 +190,24 @@ struct DrillCommand: AsyncParsableCommand {
         guard readLine() == "yes" else { throw CommandFailure("not confirmed, so nothing was done; scripts use --yes") }
     }
 
-    /// Returns whether all passed.
     private func perform(
-        _ faults: [Fault], _ masters: [MemberVersion], _ places: [Canary.Place], _ machines: ClusterMachines
-    ) async throws -> Bool {
-        let balancer: Balancer = try Self.balancer(masters, machines.identity)
+        _ faults: [Fault], _ masters: [MemberVersion], _ places: [Canary.Place], _ address: String?,
+        _ machines: ClusterMachines
+    ) async throws -> (RunRecord, [DrillStep]) {
+        let tls: ClientTLS = try Self.administratorTLS(machines.identity)
+        let shared: AddressClient? = address.map { Self.addressClient($0, port: masters[0].port, tls) }
+        let balancer: Balancer = Self.balancer(masters, tls)
         defer { withExtendedLifetime(balancer) {} }
         let port: Int = try await balancer.listen(host: "127.0.0.1", port: 0)
-        let run: DrillRun = try await DrillRun(pauseMax: Int(pauseMax.milliseconds), masters: masters.count) {
+        let run: DrillRun = try await DrillRun(
+            pauseMax: Int(pauseMax.milliseconds), masters: masters.count, address: shared
+        ) {
             try ClusterAccess(identity: machines.identity, servers: ["127.0.0.1:\(port)"]).open().client
         }
         var obstacle: String?
         do {
             try await run.start(at: places, image: image)
-            if output == .text { printLine(DrillStep.heading) }
+            if output == .text { printLine(DrillStep.heading(hasAddress: address != nil)) }
             for fault in faults {
                 let step: DrillStep = try await strike(fault, masters, machines, run)
                 if output == .text { printLine(step.line) }
@@ -164,9 +219,7 @@ struct DrillCommand: AsyncParsableCommand {
         do { try await run.close() } catch {
             printError("the cluster removes the Job kube-system/\(Canary.name) later: \(error)")
         }
-        show(record, run.steps)
-        if let report { try Files.writeInPlace(Array(ReportPage(record).html.utf8), to: report) }
-        return record.failed == 0
+        return (record, run.steps)
     }
 
     private func strike(
@@ -175,10 +228,13 @@ struct DrillCommand: AsyncParsableCommand {
         if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) {
             throw CommandFailure("the cluster could not bear the next fault: \(trouble)")
         }
-        let member: MemberVersion =
-            if let named = fault.member { named } else { try await leader(among: masters, machines) }
+        let member: MemberVersion = try await target(of: fault, masters, machines, run)
+        // A package may have been installed since the drill began.
+        if fault.restarts { try await requireNoUpgrade(of: member, machines) }
         let start: JSON? = try await machines.facts(of: member)?["start"]
-        return try await run.strike(fault.name, member.name, touchesWorkers: member.role == .worker) {
+        return try await run.strike(
+            fault.name, member.name, touchesWorkers: member.role == .worker, movesAddress: fault.movesAddress
+        ) {
             if let action = fault.action {
                 try await machines.ask(member, to: action, seconds: fault.seconds)
             } else {
@@ -186,15 +242,26 @@ struct DrillCommand: AsyncParsableCommand {
             }
             try await Task.sleep(for: .milliseconds(1000 * fault.seconds + 300))
         } heal: {
-            let restarts: Bool = fault.action == .restart || fault.action == .kill
             if let trouble = try await machines.waitUntilWhole(
-                seconds: Self.healSeconds, restarted: restarts ? (member, start) : nil)
+                seconds: Self.healSeconds, restarted: fault.restarts ? (member, start) : nil)
             {
                 return trouble
             }
             guard fault.action != nil else { return nil }
             return try await machines.facts(of: member)?["failure"]?.string.map { "the fault did not strike: \($0)" }
         }
+    }
+
+    private func target(
+        of fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun
+    ) async throws -> MemberVersion {
+        if let named = fault.member { return named }
+        guard fault.movesAddress else { return try await leader(among: masters, machines) }
+        let name: String? = try await run.addressHolder()
+        guard let holder = masters.first(where: { $0.name == name }) else {
+            throw CommandFailure("the shared address leads to no master of this cluster")
+        }
+        return holder
     }
 
     private func leader(among masters: [MemberVersion], _ machines: ClusterMachines) async throws -> MemberVersion {
@@ -216,13 +283,17 @@ struct DrillCommand: AsyncParsableCommand {
         }
     }
 
-    /// The clients reach the masters as workers and pods do.
-    private static func balancer(_ masters: [MemberVersion], _ directory: String) throws -> Balancer {
+    private static func administratorTLS(_ directory: String) throws -> ClientTLS {
         let identity: ClusterIdentity = try ClusterIdentity(existing: directory)
-        let tls: ClientTLS = try ClientTLS(
+        return try ClientTLS(
             trustRootsPEM: identity.clusterCA.certificatePEM,
             identity: try TLSIdentity(try identity.administratorCertificate(name: Administrator.name)))
-        let logger: Logger = Logger(label: "tern.drill") { _ in SwiftLogNoOpLogHandler() }
+    }
+
+    private static var logger: Logger { Logger(label: "tern.drill") { _ in SwiftLogNoOpLogHandler() } }
+
+    /// The clients reach the masters as workers and pods do.
+    private static func balancer(_ masters: [MemberVersion], _ tls: ClientTLS) -> Balancer {
         let group: MultiThreadedEventLoopGroup = .singleton
         let probe: MasterProbe = MasterProbe(
             HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger))
@@ -231,24 +302,11 @@ struct DrillCommand: AsyncParsableCommand {
             probe: probe.check(_:within:), logger: logger)
     }
 
-    private func show(_ record: RunRecord, _ steps: [DrillStep]) {
-        func reasons(_ check: Check) -> [String] { check.findings.kept.map { "\($0.object): \($0.text)" } }
-        guard output == .json else {
-            let lines: [String] = record.checks.flatMap {
-                ["\($0.name): \($0.summary)"] + reasons($0).map { "  FAILED: \($0)" }
-            }
-            return printLine(
-                "\n" + lines.joined(separator: "\n")
-                    + (record.failed == 0 ? "\nThe drill passed." : "\nThe drill FAILED."))
+    private static func addressClient(_ address: String, port: Int, _ tls: ClientTLS) -> AddressClient {
+        AddressClient(address: address) {
+            var configuration = RESTClientConfiguration(servers: ["https://\(address.bracketed):\(port)"], tls: tls)
+            configuration.timeout = .seconds(5)
+            return try RESTClient(configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         }
-        let checks: [JSON] = record.checks.map {
-            [
-                "name": .string($0.name), "summary": .string($0.summary), "passed": .bool($0.hasPassed),
-                "reasons": .array(reasons($0).map { .string($0) })
-            ]
-        }
-        printLine(
-            (["passed": .bool(record.failed == 0), "steps": .array(steps.map(\.tree)), "checks": .array(checks)] as JSON)
-                .text)
     }
 }

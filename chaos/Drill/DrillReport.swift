@@ -1,0 +1,80 @@
+// The result of a drill as text, as JSON and as a page. All three come from this value. No I/O.
+import API
+import ChaosCore
+
+package struct DrillReport: Sendable {
+    /// The cluster that a drill ran on.
+    package struct Subject: Sendable {
+        let masters: [(name: String, host: String)]
+        /// The hash of the cluster's CA, as in a join command.
+        let authority: String
+        let versions: [String]
+        let sharedAddress: String?
+
+        package init(
+            masters: [(name: String, host: String)], authority: String, versions: [String], sharedAddress: String?
+        ) {
+            (self.masters, self.authority, self.sharedAddress) = (masters, authority, sharedAddress)
+            self.versions = Set(versions).sorted()
+        }
+    }
+
+    private let subject: Subject
+    private let record: RunRecord
+    private let steps: [DrillStep]
+
+    package init(_ subject: Subject, _ record: RunRecord, _ steps: [DrillStep]) {
+        (self.subject, self.record, self.steps) = (subject, record, steps)
+    }
+
+    package var hasPassed: Bool { record.failed == 0 }
+    private var verdict: String { hasPassed ? "The drill passed" : "The drill FAILED" }
+
+    /// The lines that follow those of the steps.
+    package var text: String {
+        let checks: [String] = record.checks.flatMap { check in
+            ["\(check.name): \(check.summary)"] + Self.reasons(check).map { "  FAILED: \($0)" }
+        }
+        let untested: [String] = subject.sharedAddress == nil ? ["shared address: none is set, so none was tested"] : []
+        return ([""] + checks + untested + ["\(verdict)."]).joined(separator: "\n")
+    }
+
+    package var tree: JSON {
+        let checks: [JSON] = record.checks.map { check in
+            [
+                "name": .string(check.name), "summary": .string(check.summary), "passed": .bool(check.hasPassed),
+                "reasons": .array(Self.reasons(check).map { .string($0) })
+            ]
+        }
+        let masters: [JSON] = subject.masters.map { ["name": .string($0.name), "host": .string($0.host)] }
+        var cluster: JSON = [
+            "masters": .array(masters), "caHash": .string(subject.authority),
+            "versions": .array(subject.versions.map { .string($0) })
+        ]
+        cluster["sharedAddress"] = subject.sharedAddress.map { .string($0) }
+        return [
+            "passed": .bool(hasPassed), "cluster": cluster, "steps": .array(steps.map(\.tree)), "checks": .array(checks)
+        ]
+    }
+
+    /// The JSON of a drill that did not begin.
+    package static func tree(refusal: String) -> JSON {
+        ["passed": false, "refused": .string(refusal), "steps": [], "checks": []]
+    }
+
+    package var html: String {
+        let facts: [(name: String, value: String)] = [
+            ("masters", subject.masters.map { "\($0.name) (\($0.host))" }.joined(separator: ", ")),
+            ("hash of the CA", subject.authority), ("version", subject.versions.joined(separator: ", ")),
+            ("shared address", subject.sharedAddress ?? "none")
+        ]
+        let passed: Int = steps.count { $0.faults.isEmpty }
+        let summary = ReportPage.Summary(
+            headline: "\(verdict): \(passed) of \(steps.count) steps passed", facts: facts,
+            headings: DrillStep.headings(hasAddress: subject.sharedAddress != nil).map { $0.lowercased() },
+            rows: steps.map { (cells: $0.cells, hasPassed: $0.faults.isEmpty) })
+        return ReportPage(record, summary).html
+    }
+
+    private static func reasons(_ check: Check) -> [String] { check.findings.kept.map { "\($0.object): \($0.text)" } }
+}
