@@ -40,7 +40,7 @@ struct Chaos: AsyncParsableCommand {
     var workload = true
     @Option(
         parsing: .upToNextOption,
-        help: "What clients do: registers counters deployments requests jobs leases kubectl rules, or all.")
+        help: "What clients do: registers counters deployments requests jobs leases kubectl rules health, or all.")
     var workloads: [String] = []
     @Option(help: "Seconds within which a scaled deployment must be ready.")
     var scaleSeconds = 30

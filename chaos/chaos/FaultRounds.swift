@@ -139,9 +139,12 @@ struct FaultRounds: Sendable {
         }
     }
 
-    /// Every second fault that stops workers lasts until their pods run elsewhere, when faults are random.
+    /// Every second fault that stops workers lasts until their pods run elsewhere, when faults are random. Every third
+    /// one outlasts the time in which the verdict must notice it, when that is checked.
     private func length(of choices: [FaultChoice]) -> Int {
-        let least = max(run.settings.calm, choices.map(\.kind.millisecondsMin).max() ?? 0)
+        let noticed: Int =
+            run.settings.workloads.contains(.health) && count % 3 == 1 ? Verdicts.longFaultMilliseconds : 0
+        let least = max(run.settings.calm, noticed, choices.map(\.kind.millisecondsMin).max() ?? 0)
         let stopsWorkers = choices.contains { $0.touchesWorkers && $0.kind.stopsHost }
         let evicts = run.settings.faults == ["all"] && stopsWorkers && count % 2 == 0
         return evicts ? max(least, Self.evictionMilliseconds) : least

@@ -53,17 +53,29 @@ struct DevelopmentCluster: Sendable {
         return try client(RESTClientConfiguration(servers: ["https://127.0.0.1:\(port)"]), on: .singleton)
     }
 
-    /// A client for each master alone. Their thread is in the switch's network, from which the masters are reached.
+    /// A client for each master alone.
     func masterClients() throws -> [(name: String, client: RESTClient)] {
+        try switchClients(Self.masters) { "https://\($0):6443" }
+    }
+
+    /// A client of this port of each worker, without TLS.
+    func workerClients(port: Int) throws -> [(node: String, client: RESTClient)] {
+        try switchClients(Self.workers) { "http://\($0):\(port)" }.map { (node: $0.name, client: $0.client) }
+    }
+
+    /// The clients' thread is in the switch's network, from which the hosts are reached.
+    private func switchClients(
+        _ hosts: [String], url: (_ address: String) -> String
+    ) throws -> [(name: String, client: RESTClient)] {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let path = networkPath("sw")
         let status = try group.next().submit { tern_enter_network_namespace(path) }.wait()
         guard status == 0 else { throw ChaosError("\(path) cannot be entered") }
-        return try Self.masters.map { master in
-            var configuration = RESTClientConfiguration(servers: ["https://\(Self.address(master)):6443"])
-            // A silent master must not hold its client for the whole fault.
+        return try hosts.map { host in
+            var configuration = RESTClientConfiguration(servers: [url(Self.address(host))])
+            // A silent host must not hold its client for the whole fault.
             configuration.timeout = .seconds(3)
-            return (master, try client(configuration, on: group))
+            return (host, try client(configuration, on: group))
         }
     }
 

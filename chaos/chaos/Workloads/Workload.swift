@@ -32,7 +32,7 @@ struct WorkSite: Sendable {
 }
 
 enum WorkloadKind: String, CaseIterable {
-    case registers, counters, deployments, requests, jobs, leases, kubectl, rules
+    case registers, counters, deployments, requests, jobs, leases, kubectl, rules, health
 
     func make(_ site: WorkSite) throws -> any Workload {
         switch self {
@@ -44,6 +44,7 @@ enum WorkloadKind: String, CaseIterable {
         case .leases: try Leases(site)
         case .kubectl: try Kubectl(site)
         case .rules: try Rules(site)
+        case .health: try Verdicts(site)
         }
     }
 }
