@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
+.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-health test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -88,6 +88,11 @@ test-upgrade: ## upgrade a cluster of the oldest supported build under load; com
 test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: OPTIONS=--help
 	$(call program,tern)
 	@sh Tests/Adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
+
+test-health: ## cause each fault of a list, and check that every signal of health shows it; needs root: WHAT="hung-disk ..." OPTIONS=--help
+	$(call daily,--product tern)
+	@sh scripts/packages.sh health
+	@python3 -B Tests/Health --program $(programs)/tern $(OPTIONS) $(WHAT)
 
 test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
 	$(call program,tern)
