@@ -11,7 +11,7 @@ package struct DNSAdditions: Sendable, Equatable {
     package private(set) var malformed: [String] = []
 
     package init(annotations: [String: String] = [:]) {
-        for words in Self.entries(annotations["tern.local/hosts"]) {
+        for words in Self.entries(annotations["tern.local/hosts"], hasPorts: false) {
             let names: [DNSName] = words.dropFirst().compactMap { DNSName($0) }
             guard let address = IPAddress(words[0]), !names.isEmpty, names.count == words.count - 1 else {
                 malformed.append(words.joined(separator: " "))
@@ -19,7 +19,7 @@ package struct DNSAdditions: Sendable, Equatable {
             }
             for name in names { hosts[name, default: []].append(address) }
         }
-        for words in Self.entries(annotations["tern.local/stub-domains"]) {
+        for words in Self.entries(annotations["tern.local/stub-domains"], hasPorts: true) {
             guard let domain = DNSName(words[0]), words.count > 1, words.dropFirst().allSatisfy(Self.isServer) else {
                 malformed.append(words.joined(separator: " "))
                 continue
@@ -28,11 +28,23 @@ package struct DNSAdditions: Sendable, Equatable {
         }
     }
 
-    /// The words of each entry. Entries end at a line break or a semicolon.
-    private static func entries(_ text: String?) -> [[String]] {
-        (text ?? "").split(byte: "\n").flatMap { $0.split(byte: ";") }.map { entry in
+    /// The words of each entry. Entries end at LF, CR or a semicolon.
+    private static func entries(_ text: String?, hasPorts: Bool) -> [[String]] {
+        let lines: [Substring] = (text ?? "").split(byte: "\n").flatMap { $0.split(byte: "\r") }
+        return lines.flatMap { withoutComment($0, hasPorts: hasPorts).split(byte: ";") }.map { entry in
             entry.split { $0.isWhitespace }.map { String($0) }
         }.filter { !$0.isEmpty }
+    }
+
+    /// The line up to its first `#`. With `hasPorts`, a `#` inside a word and before a digit begins a port instead.
+    private static func withoutComment(_ line: Substring, hasPorts: Bool) -> String {
+        let bytes: [UInt8] = Array(line.utf8)
+        func beginsPort(_ at: Int) -> Bool {
+            hasPorts && at > 0 && at + 1 < bytes.count && !" \t;".utf8.contains(bytes[at - 1])
+                && "0123456789".utf8.contains(bytes[at + 1])
+        }
+        let end: Int = bytes.indices.first { bytes[$0] == UInt8(ascii: "#") && !beginsPort($0) } ?? bytes.count
+        return String(decoding: bytes[..<end], as: UTF8.self)
     }
 
     private static func isServer(_ text: String) -> Bool {
