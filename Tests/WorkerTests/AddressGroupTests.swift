@@ -67,6 +67,33 @@ private struct Lab {
         return lab
     }
 
+    @Test(arguments: [true, false])
+    func `an impaired worker leaves its addresses to a better one, cordoned or not, until that one dies`(
+        isOtherPreferred: Bool
+    ) throws {
+        var lab = try lab(2)
+        lab.groups[Lab.link(0)]?.set(AddressGroup.Offer(addresses: addresses, impairment: 6))
+        lab.groups[Lab.link(1)]?.set(
+            AddressGroup.Offer(addresses: addresses, isPreferred: isOtherPreferred, impairment: 4))
+        try lab.run(AddressGroup.stepAsideMilliseconds + 500)
+        #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(1)] })
+        lab.groups[Lab.link(1)] = nil
+        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
+        #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(0)] })
+    }
+
+    @Test func `no address moves when all workers lose the masters and find them again, seconds apart`() throws {
+        var lab = try lab(2)
+        let before = lab.holders(addresses)
+        let steps: [(worker: Int, impairment: UInt8)] = [(0, 2), (1, 2), (0, 0), (1, 0)]
+        for step in steps {
+            lab.groups[Lab.link(step.worker)]?.set(
+                AddressGroup.Offer(addresses: addresses, impairment: step.impairment))
+            try lab.run(3000)
+            #expect(lab.holders(addresses) == before)
+        }
+    }
+
     @Test func `every address has one worker, and each worker about its share`() throws {
         let lab = try lab(4)
         #expect(lab.holders(addresses).values.allSatisfy { $0.count == 1 })

@@ -25,6 +25,18 @@ struct MachineSettingTests {
         try Self.names.map { try Files.text("\(folder)/\($0)").filter { !$0.isWhitespace } }
     }
 
+    @Test func `a setting that changes later is repaired, unless the operator has reserved it`() async throws {
+        try await inKernel(["0", "0", "10", "1", "1000000", "25000000", "262144"]) { folder in
+            let settings = MachineSettings(folder: folder, processors: 2)
+            let reserved = try #require(settings.differences(.require).first)
+            #expect(reserved.part == "the kernel setting vm.overcommit_memory=1")
+            #expect(throws: WorkerError.self) { try reserved.repair() }
+            #expect(try values(folder).first == "0")
+            for difference in settings.differences(.set) { try difference.repair() }
+            #expect(try values(folder).first == "1" && settings.differences(.set).isEmpty)
+        }
+    }
+
     @Test func `settings are made where they are too little, and nothing is lowered`() async throws {
         try await inKernel(["0", "0", "0", "0", "200", "20000", "65536"]) { folder in
             try MachineSettings(folder: folder, processors: 8).apply(.set, logger)

@@ -45,6 +45,7 @@ package final class Kubelet: Sendable {
         logger: Logger, metrics: MetricsRegistry = MetricsRegistry(), events: RuntimeEvents? = nil,
         urgent: UrgentLoop = UrgentLoop(), leaseClient: (any ObjectClient)? = nil,
         heartbeats: NodeLease.Heartbeats? = nil, fence: FenceGate = FenceGate(),
+        trials: @escaping @Sendable () -> TrialReport? = { nil },
         onPodCIDRs: @escaping @Sendable ([String]) -> Void = { _ in },
         onHostPorts: @escaping @Sendable ([HostPort]) -> Void = { _ in },
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
@@ -83,7 +84,7 @@ package final class Kubelet: Sendable {
             polledAt: { loop.polledAt }, pressures: { eviction.pressures },
             devices: { executor.devices.counts }, volumesInUse: { executor.driverVolumes.inUse },
             isShuttingDown: { loop.isShuttingDown }, events: executor.events, logger: logger,
-            onNode: { executor.cache(node: $0) }, onPodCIDRs: onPodCIDRs)
+            onNode: { executor.cache(node: $0) }, onPodCIDRs: onPodCIDRs, trials: trials)
         shutdown = configuration.shutdown.map {
             ShutdownManager($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
         }

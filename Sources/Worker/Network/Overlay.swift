@@ -49,6 +49,8 @@ package final class Overlay {
     private var current: Set<OverlayPeer>?
     /// The addresses of the nodes that may send VXLAN packets here, as of the last `reconcile`; nil without VXLAN.
     package private(set) var tunnelPeers: Set<IPAddress>?
+    /// The VXLAN device's settings as the kernel reported them at first.
+    private var deviceSettings: VXLANDevice?
     /// The MTU for pods' interfaces.
     package let mtu: UInt32
 
@@ -87,6 +89,7 @@ package final class Overlay {
         let index = try Self.makeDevice(wanted, links)
         devices = Dictionary(uniqueKeysWithValues: families.map { ($0, index) })
         try activate(index)
+        deviceSettings = try links.vxlan(Self.device)
     }
 
     /// Chooses a VNI that no other device uses on the same port, as the kernel requires. It prefers the default VNI,
@@ -153,10 +156,10 @@ package final class Overlay {
 
     /// The result of `restore`.
     package enum Loss: Sendable {
-        /// No route was missing.
+        /// No entry was missing.
         case whole
         case restored
-        /// The device was deleted or replaced, so the overlay must be created again.
+        /// The device was deleted, replaced or changed, so the overlay must be created again.
         case gone
     }
 
@@ -164,7 +167,9 @@ package final class Overlay {
     /// has installed its own route to a pod CIDR, that route is left alone.
     package func restore() throws(NetlinkError) -> Loss {
         if backend == .vxlan {
-            guard let index = links.index(of: Self.device), devices.values.first == index else { return .gone }
+            guard let index = links.index(of: Self.device), devices.values.first == index,
+                try links.vxlan(Self.device) == deviceSettings
+            else { return .gone }
             try activate(index)
         } else {
             for address in localNode.addresses where devices[address.family] != nil {
@@ -175,10 +180,21 @@ package final class Overlay {
         guard let current else { return .restored }
         var wanted = entries(Array(current))
         for family in devices.keys { wanted.routes.subtract(try routesAlreadyPresent(wanted.routes, family)) }
+        if let vni = tunnelNumber, let device = devices.values.first {
+            for family in devices.keys { wanted.neighbours.subtract(try present(family.number, on: device, vni: 0)) }
+            wanted.forwarding.subtract(try present(AF_BRIDGE, on: device, vni: vni))
+        }
         var errors: [NetlinkError] = []
         add(wanted, except: Entries(), &errors)
         if let firstError = errors.first { throw firstError }
-        return wanted.routes.isEmpty ? .whole : .restored
+        return wanted.routes.isEmpty && wanted.neighbours.isEmpty && wanted.forwarding.isEmpty ? .whole : .restored
+    }
+
+    /// The device's neighbour or forwarding entries. `vni` is that of the entries for which the kernel names none.
+    private func present(_ family: Int32, on device: UInt32, vni: UInt32) throws(NetlinkError) -> [Neighbour] {
+        try links.permanentEntries(family, on: device).map {
+            Neighbour(address: $0.address, mac: $0.mac, device: device, vni: $0.vni ?? vni)
+        }
     }
 
     /// Returns those of `routes` in this family whose destination already has a route in the main table.

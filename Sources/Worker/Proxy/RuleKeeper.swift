@@ -1,14 +1,20 @@
 // Keeps one IP family's Service table in the kernel in sync with the Services. Each batch of changes is one incremental
-// transaction. If the kernel refuses it, or another program has removed the table, the whole table is rewritten in one
+// transaction. If the kernel refuses it, or another program has changed the table, the whole table is rewritten in one
 // transaction.
+import API
 import Logging
 import Network
 
 package final class RuleKeeper {
     /// How long a chain that nothing refers to stays before it is deleted.
     static let chainDeletionDelay: Duration = .seconds(1)
+    /// After reading the whole table, the keeper waits so many times as long before it does so again.
+    private static let readingPauseFactor = 50
+    /// Up to so many changed chains are read back one by one.
+    private static let singleChainsMax = 8
 
     private let socket: NetfilterSocket
+    private let reader: RuleReader
     private let settings: ProxySettings
     private let logger: Logger
     /// The record of the table's contents, from which incremental updates are computed.
@@ -17,9 +23,19 @@ package final class RuleKeeper {
     private var isInstalled = false
     /// The unreferenced chains that await deletion, each with the time at which it was emptied.
     private var staleChains: [String: ContinuousClock.Instant] = [:]
+    /// The table as it was read back after the keeper's own changes, without elements.
+    private var written: TableContent?
+    /// The kernel's generation of rules up to which no other program has changed the table.
+    private var verifiedGeneration: UInt32?
+    private var nextReading = ContinuousClock.now
+    /// Whether `repair` has put off reading a large table, so that it must be called again.
+    package private(set) var isUnverified = false
+
+    package var table: TableID { TableID(settings.family, ServiceTable.name) }
 
     package init(place settings: ProxySettings, logger: Logger) throws(NetlinkError) {
         socket = try NetfilterSocket()
+        reader = try RuleReader()
         self.settings = settings
         self.logger = logger
     }
@@ -40,17 +56,41 @@ package final class RuleKeeper {
             // A chain that is in use again must not be deleted. The chains in `gone` were only emptied.
             for chain in chains.written { staleChains[chain] = nil }
             for chain in chains.gone { staleChains[chain] = .now }
+            try readBack(chains.written + chains.gone)
         } catch {
             logger.warning("proxy: the kernel rejected an incremental update, rebuilding the table: \(error)")
             try rebuildTable(state)
         }
     }
 
-    /// Recreates the table if another program has removed it. Returns whether it did.
+    /// Recreates the table if another program has changed or removed it. Returns whether it did.
     package func repair(_ state: ServiceState) throws(NetlinkError) -> Bool {
-        guard isInstalled, try !socket.hasTable(ServiceTable.name, settings.family) else { return false }
+        guard isInstalled, try differs() else { return false }
         try rebuildTable(state)
         return true
+    }
+
+    /// Compares the kernel's table with the keeper's own changes. That the table was removed or replaced shows at once.
+    private func differs() throws(NetlinkError) -> Bool {
+        let (generation, began) = (try reader.generation(), ContinuousClock.now)
+        isUnverified = generation != verifiedGeneration
+        guard isUnverified else { return false }
+        guard var expected = written, try TableContent.identity(table, reader) == expected.identity else { return true }
+        guard began >= nextReading else { return false }
+        expected.elements = ledger.elementSums
+        guard try TableContent.read(table, reader) == expected else { return true }
+        (verifiedGeneration, isUnverified) = (generation, false)
+        nextReading = began + (ContinuousClock.now - began) * Self.readingPauseFactor
+        return false
+    }
+
+    /// Notes the rules of chains that the keeper has just changed.
+    private func readBack(_ chains: [String]) throws(NetlinkError) {
+        let all = chains.count > Self.singleChainsMax ? try TableContent.rules(table, reader) : nil
+        for chain in chains {
+            let rules = if let all { all } else { try TableContent.rules(table, of: chain, reader) }
+            written?.rules[chain] = rules[chain]
+        }
     }
 
     private func rebuildTable(_ state: ServiceState) throws(NetlinkError) {
@@ -62,7 +102,9 @@ package final class RuleKeeper {
         ServiceTable(podNetwork: settings.podNetwork, localAddresses: Array(settings.reserved.addresses)).write(&batch)
         // Ignore the returned chains: a new table has no stale ones.
         _ = ledger.update(changes(state.keys, state), &batch)
+        verifiedGeneration = try reader.generation()
         try commit(&batch)
+        written = try TableContent.read(table, reader, hasElements: false)
         isInstalled = true
     }
 
@@ -79,6 +121,10 @@ package final class RuleKeeper {
         guard !batch.isEmpty else { return }
         let (bytes, last) = batch.finish()
         try socket.commit(bytes, last: last)
+        // A transaction that follows the verified generation directly is the keeper's own.
+        if let verified = verifiedGeneration, try reader.generation() == verified &+ 1 {
+            verifiedGeneration = verified &+ 1
+        }
     }
 
     private func deleteStaleChains() throws(NetlinkError) {

@@ -48,6 +48,17 @@ package struct RuleLedger: Sendable {
     /// The value that the kernel's maps hold for a key.
     package func value(_ key: MapKey) -> MapValue? { claims[key]?.first?.value }
 
+    /// The elements that the kernel's sets and maps must have, as `TableContent` reads them.
+    var elementSums: [String: Int] {
+        var sums: [String: Int] = [:]
+        for key in claims.keys {
+            for entry in value(key)?.elements(key) ?? [] {
+                sums[entry.map, default: 0] &+= TableContent.hash(of: entry.element)
+            }
+        }
+        return sums
+    }
+
     /// Records the Services' new rules and appends the differences to `batch`. Returns the chains that were written and
     /// those that are no longer referenced. The latter are only emptied; the caller must delete them later, because
     /// kernels before 6.2 release the references to them with a delay.

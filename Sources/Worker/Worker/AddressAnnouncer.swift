@@ -17,6 +17,8 @@ package struct AnnouncedAddresses: Hashable, Sendable {
     package var served: Set<IPAddress>
     /// False if other nodes should take over where they can.
     package var isPreferred: Bool
+    /// How badly this node would serve them; 0 if it is well.
+    var impairment: UInt8 = 0
 
     package init(known: Set<IPAddress> = [], served: Set<IPAddress> = [], isPreferred: Bool = true) {
         (self.known, self.served, self.isPreferred) = (known, served, isPreferred)
@@ -29,11 +31,13 @@ package final class AddressAnnouncer: Sendable {
     private let logger: Logger
     private let thread = Mutex<pthread_t?>(nil)
 
-    /// While `isCutOff`, the node's endpoints are out of date, so other nodes should take over.
+    /// While `isCutOff`, the node's endpoints are out of date, so other nodes should take over. So should those
+    /// whose `impairment` is lower.
     package init(
-        nodeAddress: IPAddress, logger: Logger, isCutOff: @escaping @Sendable () -> Bool = { false }
+        nodeAddress: IPAddress, logger: Logger, isCutOff: @escaping @Sendable () -> Bool = { false },
+        impairment: @escaping @Sendable () -> UInt8 = { 0 }
     ) throws(WorkerError) {
-        mailbox = try Mailbox(isCutOff)
+        mailbox = try Mailbox(isCutOff, impairment)
         self.nodeAddress = nodeAddress
         self.logger = logger
     }
@@ -76,10 +80,12 @@ private final class Mailbox: Sendable {
     }
     private let content = Mutex(Content())
     private let isCutOff: @Sendable () -> Bool
+    private let impairment: @Sendable () -> UInt8
     let (reader, writer): (Int32, Int32)
 
-    init(_ isCutOff: @escaping @Sendable () -> Bool) throws(WorkerError) {
-        self.isCutOff = isCutOff
+    init(_ isCutOff: @escaping @Sendable () -> Bool, _ impairment: @escaping @Sendable () -> UInt8) throws(WorkerError)
+    {
+        (self.isCutOff, self.impairment) = (isCutOff, impairment)
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else {
             throw WorkerError("load balancers: no pipe: \(String(cString: strerror(errno)))")
@@ -110,6 +116,7 @@ private final class Mailbox: Sendable {
         while read(reader, &bytes, bytes.count) > 0 {}
         var current: Content = content.withLock { $0 }
         if isCutOff() { current.addresses.isPreferred = false }
+        current.addresses.impairment = impairment()
         return current
     }
 }
@@ -194,7 +201,9 @@ private final class AnnouncerLoop {
                         port: try LinkPort(device), group: AddressGroup(link: device.link, now: now))
                 }
                 let served = addresses.intersection(wanted.served)
-                networks[device]?.group.set(AddressGroup.Offer(addresses: served, isPreferred: wanted.isPreferred))
+                networks[device]?.group.set(
+                    AddressGroup.Offer(
+                        addresses: served, isPreferred: wanted.isPreferred, impairment: wanted.impairment))
             }
             lastError = ""
         } catch {

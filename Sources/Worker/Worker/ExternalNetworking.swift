@@ -41,10 +41,7 @@ package struct ExternalNetworking: Sendable {
 
     /// The reason why the node cannot run pods yet, or nil once the directory contains a CNI configuration file.
     package var problem: String? {
-        let hasConfigurationFile = Files.names(in: directory).contains { name in
-            [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
-        }
-        return hasConfigurationFile
+        CNIConfigurationFile.hasAny(in: directory)
             ? nil
             : "this worker has --overlay none, and no other network has written its configuration to \(directory) yet"
     }

@@ -18,9 +18,11 @@ final class HostPortAgent: Sendable {
     private let families: [IPFamily]
     /// The addresses and ports that no host port may take over.
     private let reserved: ReservedAddresses
+    private let tables: KeptTables
     private let logger: Logger
 
-    init(families: [IPFamily], reserved: ReservedAddresses, logger: Logger) {
+    init(families: [IPFamily], reserved: ReservedAddresses, tables: KeptTables, logger: Logger) {
+        self.tables = tables
         self.families = families
         self.reserved = reserved
         self.logger = logger
@@ -33,7 +35,7 @@ final class HostPortAgent: Sendable {
         wakeUpSignal.yield()
     }
 
-    /// Requests a rewrite of the table, because another program may have removed it.
+    /// Requests a rewrite of the table, because another program has changed it.
     func repair() {
         isRepairRequested.withLock { $0 = true }
         wakeUpSignal.yield()
@@ -67,7 +69,7 @@ final class HostPortAgent: Sendable {
             HostPortScript.text(
                 rules, family: $0, reserved: Array(reserved.addresses), ownPorts: Array(reserved.nodePorts))
         }
-        try NFTables().run(scripts.joined())
+        try tables.load(scripts.joined())
         // `isOnLoopback` means that the host port is reachable at 127.0.0.1.
         for rule in rules where rule.isOnLoopback { try allowLoopbackRouting(to: rule.podAddress) }
         for family in families {

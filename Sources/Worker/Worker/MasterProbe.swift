@@ -24,6 +24,15 @@ package struct MasterProbe: Sendable {
         }
     }
 
+    /// The balancer's probe, which also tells `board` of each answer of a master that has a leader.
+    func check(reportingTo board: TrialBoard) -> Balancer.Probe {
+        { backend, timeout in
+            let health = await check(backend, within: timeout)
+            if health == .healthy { board.heardMaster() }
+            return health
+        }
+    }
+
     /// A master's health according to its response. `header` looks up a response header.
     package static func health(status: Int, header: (String) -> String?) -> BackendHealth {
         // Only 5xx counts as a failure. A healthy master answers with 4xx while its RBAC roles do not exist yet.

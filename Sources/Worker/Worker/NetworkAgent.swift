@@ -7,7 +7,15 @@ import Network
 import Proxy
 import Synchronization
 
+/// A Node as the pod network and its trial see it.
+private struct PeerNode: Equatable {
+    var overlay: OverlayPeer
+    var trial: TrialPeer?
+}
+
 package final class NetworkAgent: Sendable {
+    /// The overlay as a part of the setup.
+    static let routesPart = "the routes to other nodes' pods"
     static let retryDelay: Duration = .seconds(1)
     /// How often the kernel is asked whether routes or devices have vanished.
     private static let checkInterval: Duration = .seconds(2)
@@ -16,7 +24,7 @@ package final class NetworkAgent: Sendable {
     private let client: any ObjectClient
     /// Watches all Nodes, including this one. An `OverlayPeer` holds a Node's pod CIDRs, addresses and `tunnelNumber`,
     /// which is its VXLAN network identifier (VNI).
-    private let nodes: Informer<OverlayPeer>
+    private let nodes: Informer<PeerNode>
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
     private let wakeUpSignal: AsyncStream<Void>.Continuation
@@ -35,25 +43,62 @@ package final class NetworkAgent: Sendable {
     private static let problemGraceNanoseconds: Int64 = 5_000_000_000
     /// When `currentProblem` was first seen, in nanoseconds of the steady clock; nil while there is none.
     private let problemSince = Mutex<Int64?>(nil)
+    /// The pod CIDRs for which the pod network is set up, and the CNI configuration for them.
+    private let wired = Mutex<(ranges: [CIDR], cniText: String)?>(nil)
+    /// The nodes to try; nil after a change of the Nodes.
+    private let chosenPeers = Mutex<[TrialPeer]?>(nil)
+    private let updateError = Mutex<String?>(nil)
+    private let tables: KeptTables
+    private let board: TrialBoard
     private let logger: Logger
 
-    package init(configuration: WorkerConfiguration, client: any ObjectClient, logger: Logger) {
+    init(
+        configuration: WorkerConfiguration, client: any ObjectClient, tables: KeptTables, board: TrialBoard,
+        logger: Logger
+    ) {
+        (self.tables, self.board) = (tables, board)
         self.configuration = configuration
         self.client = client
         self.logger = logger
         let network = configuration.network
         // Ignore nodes with a pod CIDR outside the cluster's, because their routes would capture unrelated traffic.
         nodes = Informer(client, InformerScope(.nodes)) { node in
-            OverlayPeer(node).flatMap { peer in
+            OverlayPeer(node).flatMap { peer -> PeerNode? in
                 let ranges = peer.podNetworks.filter { network.families.contains($0.family) }
-                return !ranges.isEmpty && ranges.allSatisfy(network.podNetworks.cover) ? peer : nil
+                guard !ranges.isEmpty, ranges.allSatisfy(network.podNetworks.cover) else { return nil }
+                return PeerNode(overlay: peer, trial: TrialPeer(node, peer))
             }
         }
         (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         nodes.onChange { [weak self] change in
             if case .updated(_, let old, let new) = change, old == new { return }
+            self?.chosenPeers.withLock { $0 = nil }
+            if case .updated(_, let old, let new) = change, old.overlay == new.overlay { return }
             self?.wakeUpSignal.yield()
         }
+    }
+
+    /// The pod CIDRs for which the pod network is set up; empty until then.
+    var wiredRanges: [CIDR] { wired.withLock { $0?.ranges ?? [] } }
+
+    /// Why the last update of the kernel has failed.
+    var failure: String? { updateError.withLock { $0 } }
+
+    var trialPeers: [TrialPeer] {
+        chosenPeers.withLock { chosen in
+            let peers = chosen ?? TrialPeer.choose(from: nodes.all.compactMap(\.trial), for: configuration.name)
+            chosen = peers
+            return peers
+        }
+    }
+
+    /// Writes the CNI configuration again if the runtime has none at all. Returns whether it did. A plugin that has put
+    /// its own in its place would only remove it again.
+    func repairConfigurationFile() throws -> Bool {
+        guard let text = wired.withLock({ $0?.cniText }), !CNIConfigurationFile.hasAny() else { return false }
+        try Files.makeDirectory(CNIConfigurationFile.directory, mode: 0o755)
+        try CNIConfigurationFile(logger: logger).write(text)
+        return true
     }
 
     /// Sets the pod CIDRs that the API has assigned to this node.
@@ -87,17 +132,16 @@ package final class NetworkAgent: Sendable {
 
     /// This node's pod CIDRs. They come from the kubelet, but a second family's CIDR is added as soon as the node
     /// informer sees it. The kubelet rereads its Node only with the next status report, and pods that start before then
-    /// would lack an address.
+    /// would lack an address. Without masters the kubelet has none, and the last known Node has them.
     private var effectivePodRanges: [CIDR] {
         let fromKubelet = podRanges.withLock { $0 }
         let families = configuration.network.families
-        let listed = (nodes.get(configuration.name)?.podNetworks ?? []).filter { families.contains($0.family) }
-        return !fromKubelet.isEmpty && listed.starts(with: fromKubelet) ? listed : fromKubelet
+        let listed = (nodes.get(configuration.name)?.overlay.podNetworks ?? []).filter { families.contains($0.family) }
+        return listed.starts(with: fromKubelet) ? listed : fromKubelet
     }
 
-    /// Rewrites the nftables tables, because another program may have removed them.
-    package func repair() throws {
-        try NFTables().run(
+    private func loadTables() throws {
+        try tables.load(
             configuration.network.podNetworks.map(Self.masqueradeScript).joined()
                 + tunnelScript(tunnelFilter.withLock { $0 }))
     }
@@ -113,7 +157,9 @@ package final class NetworkAgent: Sendable {
         for await _ in wakeUps {
             if Task.isCancelled { break }
             do {
-                try update(&overlay, &ranges)
+                let outcome = Result { try update(&overlay, &ranges) }
+                updateError.withLock { if case .failure(let error) = outcome { $0 = "\(error)" } else { $0 = nil } }
+                try outcome.get()
                 if let number = overlay?.tunnelNumber { try await publishVNI(number) }
             } catch {
                 logger.error("network: \(error)")
@@ -128,7 +174,8 @@ package final class NetworkAgent: Sendable {
     /// Updates the kernel's state to match the node list. `ranges` are this node's pod ranges for which the overlay was
     /// created.
     private func update(_ overlay: inout Overlay?, _ ranges: inout [CIDR]) throws {
-        if !restoreIfDamaged(overlay) { (overlay, ranges) = (nil, []) }
+        let loss = restoreIfDamaged(overlay)
+        if loss == .gone { (overlay, ranges) = (nil, []) }
         // Recreate the overlay if the pod CIDRs have changed, as they do when the Node is deleted and registered again.
         let currentRanges = effectivePodRanges
         if !currentRanges.isEmpty, currentRanges != ranges {
@@ -143,34 +190,31 @@ package final class NetworkAgent: Sendable {
         setupError.withLock { $0 = nil }
         guard let overlay else { return }
         // Update the filter even if a peer could not be reconciled, and throw that error afterwards.
-        let outcome = Result { try overlay.reconcile(nodes.all) }
+        let outcome = Result { try overlay.reconcile(nodes.all.map(\.overlay)) }
         try updateTunnelFilter(overlay)
         try outcome.get()
+        guard loss != .whole else { return }
+        board.repaired(loss == .gone && overlay.tunnelNumber != nil ? "the device \(Overlay.device)" : Self.routesPart)
     }
 
-    /// Restores vanished routes and entries. Returns false if that fails, so that the overlay has to be recreated.
-    private func restoreIfDamaged(_ overlay: Overlay?) -> Bool {
+    /// Restores vanished routes and entries. Returns `.gone` if the overlay has to be recreated.
+    private func restoreIfDamaged(_ overlay: Overlay?) -> Overlay.Loss {
         let wasDamaged = isDamaged.withLock { damaged in
             defer { damaged = false }
             return damaged
         }
-        guard wasDamaged, let overlay else { return true }
-        do {
-            let state = try overlay.restore()
-            // `.whole` means that nothing was missing, and `.gone` that the device was deleted or replaced.
-            if state != .whole { logger.notice("restoring overlay routes that another program removed") }
-            return state != .gone
-        } catch {
+        guard wasDamaged, let overlay else { return .whole }
+        do { return try overlay.restore() } catch {
             // Recreate the overlay instead of retrying. The failing entry may be for a node that has left, and must not
             // block updates for the others.
             logger.warning("cannot restore the routes to other nodes' pods; recreating the overlay: \(error)")
-            return false
+            return .gone
         }
     }
 
     private func watchForLostRoutes() async {
         do {
-            let losses = try LinkLossMonitor()
+            let losses = try LinkLossMonitor(isForOwnDevice: configuration.overlay == .vxlan)
             while !Task.isCancelled {
                 try await Task.sleep(for: Self.checkInterval)
                 guard losses.hasLoss(on: devices.withLock { $0 }) else { continue }
@@ -186,7 +230,7 @@ package final class NetworkAgent: Sendable {
 
     /// Publishes this node's VNI in an annotation on its Node, or removes the annotation if the VNI is the default.
     private func publishVNI(_ number: UInt32) async throws(StatusError) {
-        guard let listed = nodes.get(configuration.name), listed.tunnelNumber != number else { return }
+        guard let listed = nodes.get(configuration.name)?.overlay, listed.tunnelNumber != number else { return }
         let value: JSON = number == OverlayPeer.defaultTunnelNumber ? .null : .string("\(number)")
         _ = try await client.patch(
             .nodes, namespace: nil, name: configuration.name, subresource: nil, type: .merge,
@@ -205,7 +249,7 @@ package final class NetworkAgent: Sendable {
         guard let peers = overlay.tunnelPeers, let number = overlay.tunnelNumber else { return }
         let wanted = TunnelFilter(peers: peers, number: number)
         guard wanted != tunnelFilter.withLock({ $0 }) else { return }
-        try NFTables().run(tunnelScript(wanted))
+        try tables.load(tunnelScript(wanted))
         tunnelFilter.withLock { $0 = wanted }
     }
 
@@ -231,10 +275,11 @@ package final class NetworkAgent: Sendable {
                 workers of earlier releases cannot reach its pods
                 """)
         }
-        try repair()
+        try loadTables()
         let text = CNIConfiguration.text(
             podNetworks: ranges, mtu: overlay.mtu, dataDirectory: "\(configuration.dataDirectory)/cni-addresses")
         try CNIConfigurationFile(logger: logger).write(text)
+        wired.withLock { $0 = (ranges, text) }
         let pods = ranges.map(\.description).joined(separator: ",")
         logger.info("network ready", metadata: ["pods": "\(pods)", "mtu": "\(overlay.mtu)"])
         return overlay

@@ -18,7 +18,8 @@ package final class PolicyAgent: Sendable {
     private let networkPolicies: Informer<PodIsolation>
     /// This node's pods and their current addresses.
     private let localPods = Mutex(NodeFirewall())
-    private let isRepairRequested = Mutex(false)
+    /// Whether the informers have their objects from the masters, and not from before a restart.
+    private let isCurrent: @Sendable () -> Bool
     private let table: PolicyTable
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
@@ -28,9 +29,11 @@ package final class PolicyAgent: Sendable {
     /// `services` are those that the node answers itself: the API and DNS. `load` runs an nftables script.
     package init(
         node: String, families: [IPFamily], services: [LocalService], client: any ObjectClient, logger: Logger,
+        isCurrent: @escaping @Sendable () -> Bool = { true },
         load: @escaping @Sendable (String) throws -> Void = { try NFTables().run($0) }
     ) {
         self.logger = logger
+        self.isCurrent = isCurrent
         table = PolicyTable { desiredRules in
             try load(families.map { PolicyScript.text(desiredRules, family: $0, services: services) }.joined())
         }
@@ -41,12 +44,6 @@ package final class PolicyAgent: Sendable {
         (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         compiledRules.onChange { [wakeUpSignal] _ in wakeUpSignal.yield() }
         networkPolicies.onChange { [wakeUpSignal] _ in wakeUpSignal.yield() }
-    }
-
-    /// Requests a rewrite of the table, because another program may have removed it.
-    package func repair() {
-        isRepairRequested.withLock { $0 = true }
-        wakeUpSignal.yield()
     }
 
     /// Replaces the list of this node's pods that have their own network namespace.
@@ -61,6 +58,7 @@ package final class PolicyAgent: Sendable {
         localPods.withLock { $0.add(pod) }
         if !compiledRules.hasSynced && pod.isStatic { return }
         await compiledRules.waitForSync()
+        while !pod.isStatic, !isCurrent() { try await Task.sleep(for: .milliseconds(100)) }
         try await table.apply { self.desiredRules }
     }
 
@@ -80,12 +78,7 @@ package final class PolicyAgent: Sendable {
         wakeUpSignal.yield()
         for await _ in wakeUps {
             if Task.isCancelled { break }
-            let needsRepair = isRepairRequested.withLock { isRequested in
-                defer { isRequested = false }
-                return isRequested
-            }
             do {
-                if needsRepair { await table.invalidate() }
                 try await table.apply { self.desiredRules }
             } catch {
                 logger.error("network policies: \(error)")
@@ -104,9 +97,6 @@ private actor PolicyTable {
     private var applied: PodFirewall?
 
     init(_ load: @escaping @Sendable (PodFirewall) throws -> Void) { self.load = load }
-
-    /// Forgets the applied table, because another program may have changed it.
-    func invalidate() { applied = nil }
 
     /// Loads the rules unless they are already applied. They are passed as a closure so that they are computed inside
     /// the actor, and cannot become outdated while the call waits.

@@ -49,8 +49,12 @@ struct WatchedNode: Equatable {
     var isExcluded: Bool
     /// Whether the node is cordoned. It then announces a load balancer address only if no other node can.
     var isUnschedulable: Bool
+    /// True also while the Node has no such condition, as the last known one from before a restart.
+    var isReady: Bool
 
     init(_ node: JSON) {
+        let ready = node["status", "conditions"]?.elements.first { $0["type"]?.string == "Ready" }
+        isReady = ready?["status"]?.string ?? "True" == "True"
         zone = node.labels["topology.kubernetes.io/zone"] ?? ""
         let taints = node["spec", "taints"]?.elements ?? []
         isEligible = !node.isBeingDeleted && !taints.contains { $0["key"]?.string == Self.deletionTaint }
@@ -60,6 +64,14 @@ struct WatchedNode: Equatable {
 }
 
 final class ServiceAgent: Sendable {
+    /// What the trials and the check of the setup need to know.
+    private struct Progress {
+        var hasSynced = false
+        var hasUnverifiedRules = false
+        var failure: String?
+        var trialPod: IPAddress?
+    }
+
     static let batchInterval: Duration = .milliseconds(20)
     static let retryDelay: Duration = .seconds(1)
 
@@ -82,13 +94,16 @@ final class ServiceAgent: Sendable {
     /// Whether this node is excluded from, or preferred for, announcing load balancer addresses.
     private let announcerRole = Mutex((isExcluded: true, isPreferred: true))
     private let announcer: AddressAnnouncer?
+    private let board: TrialBoard
+    private let progress = Mutex(Progress())
 
     /// `places` describes the node `name` in each IP family of the cluster. `announcer` is nil if the node announces no
     /// load balancer addresses.
     init(
         client: any ObjectClient, node name: String, places: [ProxySettings], zone: SharedZone,
-        announcer: AddressAnnouncer? = nil, logger: Logger
+        announcer: AddressAnnouncer? = nil, board: TrialBoard, logger: Logger
     ) {
+        self.board = board
         let families = places.map(\.family)
         services = Informer(client, InformerScope(.services)) { WatchedService($0, families) }
         slices = Informer(client, InformerScope(.endpointSlices)) { WatchedSlice($0, node: name) }
@@ -118,7 +133,25 @@ final class ServiceAgent: Sendable {
 
     var health: ProxyHealth { healthState.withLock { $0 } }
 
-    /// Requests a check that the table still exists, because another program may have removed it.
+    /// Whether the Services are known, and their rules were written or refused.
+    var hasSynced: Bool { progress.withLock { $0.hasSynced } }
+    /// Whether `repair` must be called again although no rules have changed since.
+    var hasUnverifiedRules: Bool { progress.withLock { $0.hasUnverifiedRules } }
+    /// Why the kernel has refused the last update.
+    var failure: String? { progress.withLock { $0.failure } }
+    var hasTrialService: Bool { progress.withLock { $0.trialPod != nil } }
+
+    /// Leads the Service at `address`, if there is one, to the trial pod.
+    func setTrialService(_ address: IPAddress?, to podAddresses: [IPAddress]) {
+        guard let address, let pod = podAddresses.first(where: { $0.family == address.family }),
+            let node = places.first?.node, progress.withLock({ $0.trialPod != pod })
+        else { return }
+        states.withLock { TrialService.add(at: address, pod: pod, node: node, to: &$0[pod.family, default: .init()]) }
+        progress.withLock { $0.trialPod = pod }
+        wakeUpSignal.yield()
+    }
+
+    /// Requests a comparison of the tables with the Services, because another program may have changed them.
     func repair() {
         isRepairRequested.withLock { $0 = true }
         wakeUpSignal.yield()
@@ -183,16 +216,18 @@ final class ServiceAgent: Sendable {
             defer { isRequested = false }
             return isRequested
         }
-        var allSucceeded = true
+        var failure: String?
         let oldestChangeTime = metrics.takeOldestChangeTime()
         for (keeper, place) in zip(keepers, places) {
             do {
                 try syncFamily(keeper, place.family, isFirstSync: isFirstSync, needsRepair: needsRepair)
             } catch {
                 logger.error("proxy: \(place.family.rawValue): \(error)")
-                allSucceeded = false
+                failure = "\(error)"
             }
         }
+        let (allSucceeded, isUnverified) = (failure == nil, keepers.contains(where: \.isUnverified))
+        progress.withLock { ($0.hasSynced, $0.hasUnverifiedRules, $0.failure) = (true, isUnverified, failure) }
         if allSucceeded {
             metrics.recordApplied(oldestChangeTime)
             healthState.withLock { $0.recordUpdate(at: wallMilliseconds()) }
@@ -217,9 +252,10 @@ final class ServiceAgent: Sendable {
             metrics.recordSync(family.rawValue, since: startedAt)
         }
         // The changes come first: they are no longer pending, and would be lost if the repair threw.
-        if needsRepair, try keeper.repair(state) { logger.notice("proxy: the table was missing and is restored") }
+        let isRepaired = needsRepair ? try keeper.repair(state) : false
+        if isRepaired { board.repaired(keeper.table.part) }
         var stale = StaleFlows()
-        for key in isFirstSync ? state.keys : changed {
+        for key in isFirstSync || isRepaired ? state.keys : changed {
             if let service = state.service(key) { stale.add(service, state) }
         }
         ConntrackCleaner.run(stale, family, logger)
@@ -277,6 +313,7 @@ final class ServiceAgent: Sendable {
         case .added(_, let node), .updated(_, _, let node):
             states.withLock { states in for place in places { states[place.family]?.set(zone: node.zone) } }
             healthState.withLock { $0.isNodeEligible = node.isEligible }
+            board.setReady(node.isReady)
             let isPreferred = node.isEligible && !node.isUnschedulable
             announcerRole.withLock { $0 = (isExcluded: node.isExcluded, isPreferred: isPreferred) }
         case .deleted:

@@ -46,6 +46,10 @@ package final class WorkerNode: Sendable {
     private let fence: NodeFence
     /// Asks other machines on `urgentLoop`, with the node's certificate.
     private let probeClient: HTTPClient
+    /// Collects the outcomes of trials and the repairs.
+    private let board: TrialBoard
+    private let tables: KeptTables
+    private let lastKnown: LastKnown
 
     /// Reads the certificates; nothing is started yet.
     package init(_ configuration: WorkerConfiguration, group: any EventLoopGroup, logger: Logger) throws {
@@ -60,10 +64,13 @@ package final class WorkerNode: Sendable {
         self.fence = try NodeFence(node: configuration.name, guard: configuration.guardCommand, logger: logger)
         probeClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
+        let board = TrialBoard(node: configuration.name, trials: configuration.trials, logger: logger)
+        let (tables, lastKnown) = (KeptTables(), LastKnown(folder: configuration.knownFolder, logger: logger))
+        (self.board, self.tables, self.lastKnown) = (board, tables, lastKnown)
         balancer = Balancer(
             backends: configuration.masters + MasterList.saved(configuration.mastersFile),
             listenGroup: urgentLoop.group, executor: urgentLoop,
-            probe: MasterProbe(probeClient).check(_:within:), logger: logger)
+            probe: MasterProbe(probeClient).check(reportingTo: board), logger: logger)
         var clientSettings = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
         clientSettings.node = configuration.name
@@ -80,18 +87,18 @@ package final class WorkerNode: Sendable {
         let sharedZone = SharedZone(zone)
         announcer =
             configuration.announcesAddresses && configuration.proxiesServices
-            ? try AddressAnnouncer(nodeAddress: network.nodeAddresses[0], logger: logger, isCutOff: fence.isCutOff)
-            : nil
+            ? try AddressAnnouncer(
+                nodeAddress: network.nodeAddresses[0], logger: logger, isCutOff: fence.isCutOff,
+                impairment: { board.impairment }) : nil
+        let recalling = RecallingClient(client, lastKnown)
         services = ServiceAgent(
-            client: client, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
-            announcer: announcer, logger: logger.forComponent("kube-proxy"))
-        self.network = NetworkAgent(configuration: configuration, client: client, logger: logger)
-        hostPorts = HostPortAgent(families: network.families, reserved: configuration.reservedPlaces, logger: logger)
-        policies =
-            configuration.enforcesPolicies
-            ? PolicyAgent(
-                node: configuration.name, families: network.families, services: configuration.localServices,
-                client: client, logger: logger) : nil
+            client: recalling, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
+            announcer: announcer, board: board, logger: logger.forComponent("kube-proxy"))
+        self.network = NetworkAgent(
+            configuration: configuration, client: recalling, tables: tables, board: board, logger: logger)
+        hostPorts = HostPortAgent(
+            families: network.families, reserved: configuration.reservedPlaces, tables: tables, logger: logger)
+        policies = configuration.makePolicyAgent(client, lastKnown, tables, logger)
         // `nameServerWatch` supplies the upstream servers in `run`.
         dns = DNSService(
             configuration: DNSConfiguration(
@@ -118,8 +125,8 @@ package final class WorkerNode: Sendable {
         NetworkSettings.loadConntrackModule(logger)
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.isInHostNamespaces { try MachineSettings().apply(configuration.machineSettings, logger) }
-        try loadNodeTables()
         try externalNetworking.removeOwnSetup()
+        try upkeep.begin(client)
         try announcer?.start()
         if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
@@ -138,7 +145,9 @@ package final class WorkerNode: Sendable {
                 // `.foreign` means that another program provides the pod network (`--overlay none`).
                 if configuration.overlay != .foreign { group.addTask { await self.network.run() } }
                 group.addTask { await self.hostPorts.run() }
-                if fence.gate.agent != nil { group.addTask { await self.fence.run(self.client, self.probeClient) } }
+                if fence.gate.agent != nil {
+                    group.addTask { await self.fence.run(self.client, self.probeClient, self.board) }
+                }
                 if let policies = self.policies { group.addTask { await policies.run() } }
                 group.addTask { await self.makeMasterList(kubelet).run() }
                 if configuration.rotatesCertificates {
@@ -146,7 +155,7 @@ package final class WorkerNode: Sendable {
                     group.addTask { await self.nodeReturn.run() }
                 }
                 group.addTask { try await self.services.run(healthChecks) }
-                group.addTask { await self.tableWatch.run(self.repair) }
+                group.addTask { try await self.upkeep.run() }
                 group.addTask { await self.firewallAgent.run() }
                 group.addTask { await self.nameServerWatch.run() }
                 if let containerd { group.addTask { await containerd.keepRunning(containerdPID, logger: self.logger) } }
@@ -205,7 +214,11 @@ package final class WorkerNode: Sendable {
 
     private var externalNetworking: ExternalNetworking { ExternalNetworking(configuration, logger: logger) }
 
-    private var tableWatch: TableWatch { TableWatch(NodeTable.families(configuration.localServices), logger) }
+    private var upkeep: NetworkUpkeep {
+        NetworkUpkeep(
+            configuration: configuration, tables: tables, services: services, network: network, hostPorts: hostPorts,
+            balancer: balancer, lastKnown: lastKnown, group: group, board: board, logger: logger)
+    }
 
     private var nameServerWatch: NameServerWatch {
         NameServerWatch(
@@ -260,7 +273,7 @@ package final class WorkerNode: Sendable {
         settings.port = configuration.kubeletPort
         settings.healthPort = configuration.kubeletHealthPort
         settings.taints = configuration.taints
-        settings.labels = configuration.labels.merging(fence.labels) { $1 }
+        settings.labels = configuration.labels
         settings.control = configuration.control
         settings.cloud = configuration.cloud
         settings.limits = configuration.limits
@@ -302,7 +315,7 @@ package final class WorkerNode: Sendable {
         return try Kubelet(
             configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
             metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,
-            onPodCIDRs: { network.setPodRanges($0) },
+            trials: { [board] in board.report }, onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },
             admitPod: { try await policies?.admit($0) })
     }
@@ -327,26 +340,6 @@ package final class WorkerNode: Sendable {
                 "invalid /etc/subuid or /etc/subgid: pods cannot use user namespaces", metadata: ["error": "\(error)"])
             return 0...0
         }
-    }
-
-    /// Loads the nftables tables for the Services that the node answers itself, and against address spoofing by pods.
-    private func loadNodeTables() throws {
-        try NFTables().run(NodeTable.text(configuration.localServices))
-        // Skip the anti-spoofing rules if another network plugin creates the pods' links.
-        guard configuration.overlay != .foreign else { return }
-        do { try NFTables().run(NodeTable.antiSpoofingScript(configuration.localServices)) } catch {
-            logger.warning("cannot load the anti-spoofing rules, so pods can use any source address: \(error)")
-        }
-    }
-
-    /// Recreates the node's nftables tables after another program removed them. The large Service table is rewritten
-    /// only if it is really missing.
-    private func repair() throws {
-        try loadNodeTables()
-        if configuration.overlay != .foreign { try network.repair() }
-        hostPorts.repair()
-        policies?.repair()
-        services.repair()
     }
 
     /// Starts the proxy's health servers. If another program proxies Services, their ports stay free for it.

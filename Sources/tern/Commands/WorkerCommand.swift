@@ -217,13 +217,6 @@ struct WorkerCommand: AsyncParsableCommand {
             try MachineControl.unplug(address, seconds: $0, logger)
         }
         guard let fencingWatchdog else { return }
-        guard
-            fencingWatchdog == FenceGuard.noWatchdog
-                || Files.status(fencingWatchdog)?.hasFileType(S_IFCHR) == true
-        else {
-            throw ValidationError(
-                "--fencing-watchdog: \(fencingWatchdog) is no device; 'modprobe softdog' makes /dev/watchdog")
-        }
         configuration.guardCommand = [executablePath(), "guard", fencingWatchdog]
     }
 

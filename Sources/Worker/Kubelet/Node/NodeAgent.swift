@@ -31,6 +31,8 @@ package final class NodeAgent: Sendable {
     /// Called with the Node each time it has been read.
     private let onNode: @Sendable (JSON) -> Void
     private let onPodCIDRs: @Sendable ([String]) -> Void
+    /// The worker's trials; nil for a kubelet that runs alone.
+    private let trials: @Sendable () -> TrialReport?
 
     private struct State {
         var podCIDRs: [String] = []
@@ -57,7 +59,7 @@ package final class NodeAgent: Sendable {
         devices: @escaping @Sendable () -> [String: DeviceCount],
         volumesInUse: @escaping @Sendable () -> [String], isShuttingDown: @escaping @Sendable () -> Bool,
         events: EventRecorder, logger: Logger, onNode: @escaping @Sendable (JSON) -> Void,
-        onPodCIDRs: @escaping @Sendable ([String]) -> Void
+        onPodCIDRs: @escaping @Sendable ([String]) -> Void, trials: @escaping @Sendable () -> TrialReport? = { nil }
     ) {
         self.configuration = configuration
         self.facts = facts
@@ -73,6 +75,7 @@ package final class NodeAgent: Sendable {
         self.isShuttingDown = isShuttingDown
         self.onNode = onNode
         self.onPodCIDRs = onPodCIDRs
+        self.trials = trials
     }
 
     /// The Node's UID; empty until the node is registered.
@@ -87,21 +90,22 @@ package final class NodeAgent: Sendable {
         var reportedProblem: String?? = nil
         var reportedPressures: [String] = []
         var reportedDevices: [String: DeviceCount] = [:]
+        var reportedTrials: TrialReport?
         var nextUpdateAt: Nanoseconds = 0
         var retry = StatusRetryDelay()
         while !Task.isCancelled {
             let now = Clock.steady()
             let (problem, isStarting) = await readiness()
             let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
-            let (pressures, devices) = (pressures(), devices())
+            let (pressures, devices, trials) = (pressures(), devices(), trials())
             let hasChanged =
                 reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
-            if hasChanged || now >= nextUpdateAt || !hasCIDR {
+            if hasChanged || reportedTrials != trials || now >= nextUpdateAt || !hasCIDR {
                 let outcome = await updateStatus(problem, pressures, now, isStarting: isStarting)
                 retry.record(outcome)
                 if outcome == .written {
                     reportedProblem = .some(problem)
-                    (reportedPressures, reportedDevices) = (pressures, devices)
+                    (reportedPressures, reportedDevices, reportedTrials) = (pressures, devices, trials)
                     nextUpdateAt = now &+ configuration.statusUpdateEvery
                 }
             }
@@ -150,9 +154,9 @@ package final class NodeAgent: Sendable {
             updatePodCIDRs(node)
             // Do not report NotReady just because the kubelet has restarted. That would taint the node.
             if isStarting, NodeObject.isReady(node) { return .missed }
-            let status = NodeObject.status(
-                await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
-                now: Clock.now())
+            let (report, time) = (await makeReport(problem, pressures, of: node), Clock.now())
+            var status = NodeObject.status(report, configuration, old: node["status"] ?? [:], now: time)
+            if let trials = trials() { status = trials.added(to: status, now: time) }
             let reportedAt = state.withLock { $0.reportedAt }
             let isDue = (now &- reportedAt) >= configuration.statusReportEvery
             guard isDue || NodeObject.differs(status, node["status"] ?? [:]) else { return .written }
@@ -232,6 +236,9 @@ package final class NodeAgent: Sendable {
         if let patch = NodeObject.additions(to: node, configuration, facts, isFirst: isFirst) {
             node = try await client.patch(
                 .nodes, namespace: nil, name: name, subresource: nil, type: .merge, patch)
+        }
+        if let patch = trials()?.labelPatch(for: node) {
+            node = try await client.patch(.nodes, namespace: nil, name: name, subresource: nil, type: .merge, patch)
         }
         if isFirst {
             state.withLock { $0.areStartupLabelsApplied = true }

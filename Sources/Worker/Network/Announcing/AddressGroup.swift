@@ -12,6 +12,9 @@ package struct AddressGroup: Sendable {
     /// If a lower-ranked worker keeps announcing an address for this long, it evidently cannot hear this worker. This
     /// worker then yields the address, so that only one of them answers for it.
     package static let contestTimeoutMilliseconds: Int64 = 1000
+    /// An impaired worker keeps an address until another one has been better off for this long. So a fault that hits
+    /// all workers at about the same time, such as the loss of the masters, moves no address.
+    package static let stepAsideMilliseconds: Int64 = 5000
     /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
     /// Beyond these limits beacons are ignored.
@@ -23,8 +26,10 @@ package struct AddressGroup: Sendable {
         package var addresses: Set<IPAddress>
         /// False if other workers should take the addresses where they can.
         package var isPreferred: Bool
-        package init(addresses: Set<IPAddress> = [], isPreferred: Bool = true) {
-            (self.addresses, self.isPreferred) = (addresses, isPreferred)
+        /// How badly the worker would serve them; 0 if it is well.
+        package var impairment: UInt8
+        package init(addresses: Set<IPAddress> = [], isPreferred: Bool = true, impairment: UInt8 = 0) {
+            (self.addresses, self.isPreferred, self.impairment) = (addresses, isPreferred, impairment)
         }
     }
 
@@ -39,6 +44,7 @@ package struct AddressGroup: Sendable {
 
     private struct Peer: Hashable, Sendable {
         var isPreferred = true
+        var impairment: UInt8 = 0
         /// The addresses that the peer can serve, each with whether it currently announces the address.
         var entries: [IPAddress: Bool] = [:]
         var lastHeard: Int64 = 0
@@ -52,6 +58,11 @@ package struct AddressGroup: Sendable {
     private var held: [IPAddress: Int] = [:]
     /// The addresses that a lower-ranked worker also announces, each with the time at which this began.
     private var contested: [IPAddress: Int64] = [:]
+    /// The offered addresses that a less impaired worker serves too, each with the time since which one has.
+    private var betterServed: [IPAddress: Int64] = [:]
+    /// The offered addresses that this worker leaves to less impaired ones. Its beacons omit them, so that the election
+    /// needs no rule that earlier workers lack.
+    private var withdrawn: Set<IPAddress> = []
     /// The end of the initial period in which this worker takes no address and sends no beacon.
     private let listensUntil: Int64
     private var nextBeacon: Int64
@@ -88,7 +99,7 @@ package struct AddressGroup: Sendable {
         guard peer.entries.count <= Self.addressesMax else { return }
         // A peer that newly lists an address may have announced it while the two could not hear each other.
         for entry in beacon.entries where before?.entries[entry.address] == nil { announceAgain(entry.address) }
-        peer.isPreferred = beacon.isPreferred
+        (peer.isPreferred, peer.impairment) = (beacon.isPreferred, beacon.impairment)
         needsElection = needsElection || before?.entries != peer.entries || before?.isPreferred != peer.isPreferred
         peer.lastHeard = now
         peers[source] = peer.entries.isEmpty ? nil : peer
@@ -119,6 +130,7 @@ package struct AddressGroup: Sendable {
         }
         guard now >= listensUntil else { return ready }
         let isDue = now >= nextBeacon
+        if needsElection || isDue { withdrawWhereWorse(now) }
         if needsElection || (isDue && !contested.isEmpty) { runElection(now, &ready) }
         guard isDue || needsBeacon || !ready.taken.isEmpty || !ready.released.isEmpty else { return ready }
         nextBeacon = now + Self.beaconMilliseconds
@@ -128,10 +140,11 @@ package struct AddressGroup: Sendable {
             held[address] = max(0, announcementsLeft - 1)
         }
         ready.announced.sort()
-        let entries = offer.addresses.sorted().map { Beacon.Entry($0, isHeld: held[$0] != nil) }
+        let entries = offer.addresses.subtracting(withdrawn).sorted().map { Beacon.Entry($0, isHeld: held[$0] != nil) }
         let families = Set(entries.map(\.address.family))
         for family in advertisedFamilies.union(families).sorted() {
-            ready.beacons += Beacon.all(entries, of: family, isPreferred: offer.isPreferred)
+            ready.beacons += Beacon.all(
+                entries, of: family, isPreferred: offer.isPreferred, impairment: offer.impairment)
         }
         advertisedFamilies = families
         return ready
@@ -145,13 +158,25 @@ package struct AddressGroup: Sendable {
 
 /// The election.
 extension AddressGroup {
+    /// Withdraws from the addresses that a less impaired worker serves, and returns to those that none does.
+    private mutating func withdrawWhereWorse(_ now: Int64) {
+        if offer.impairment == 0, betterServed.isEmpty { return }
+        let better = peers.values.filter { $0.impairment < offer.impairment }
+        let served = offer.addresses.filter { address in better.contains { $0.entries[address] != nil } }
+        betterServed = Dictionary(uniqueKeysWithValues: served.map { ($0, betterServed[$0] ?? now) })
+        let due = Set(betterServed.filter { held[$0.key] == nil || now - $0.value >= Self.stepAsideMilliseconds }.keys)
+        guard due != withdrawn else { return }
+        (withdrawn, needsElection, needsBeacon) = (due, true, true)
+    }
+
     /// Runs the election for each address, and records in `ready` which ones this worker takes or releases.
     private mutating func runElection(_ now: Int64, _ ready: inout Ready) {
         needsElection = false
-        contested = contested.filter { offer.addresses.contains($0.key) }
-        for address in offer.addresses.union(held.keys).sorted() {
+        let offered = offer.addresses.subtracting(withdrawn)
+        contested = contested.filter { offered.contains($0.key) }
+        for address in offered.union(held.keys).sorted() {
             let isHeld = held[address] != nil
-            let isWinner = offer.addresses.contains(address) && shouldHold(address, now)
+            let isWinner = offered.contains(address) && shouldHold(address, now)
             if isWinner == isHeld { continue }
             held[address] = isWinner ? Self.announcementsMax : nil
             if isWinner { ready.taken.append(address) } else { ready.released.append(address) }

@@ -34,14 +34,18 @@ package struct Beacon: Hashable, Sendable {
     /// The address range that this beacon covers. The sender cannot serve addresses in it that `entries` omits.
     package var range: ClosedRange<IPAddress>
     package var entries: [Entry]
+    /// How badly the sender would serve; 0 if it is well. Earlier workers ignore it, and count as well.
+    package var impairment: UInt8
 
-    package init(isPreferred: Bool, range: ClosedRange<IPAddress>, entries: [Entry]) {
-        (self.isPreferred, self.range, self.entries) = (isPreferred, range, entries)
+    package init(isPreferred: Bool, range: ClosedRange<IPAddress>, entries: [Entry], impairment: UInt8 = 0) {
+        (self.isPreferred, self.range, self.entries, self.impairment) = (isPreferred, range, entries, impairment)
     }
 
     /// Splits the entries of one family into beacons that together cover the whole address space. The entries must be
     /// in ascending order.
-    package static func all(_ all: [Entry], of family: IPFamily = .v4, isPreferred: Bool) -> [Beacon] {
+    package static func all(
+        _ all: [Entry], of family: IPFamily = .v4, isPreferred: Bool, impairment: UInt8 = 0
+    ) -> [Beacon] {
         let entries = all.filter { $0.address.family == family }
         // Without entries there is still one beacon, which tells the peers that the sender serves nothing.
         let starts = Array(stride(from: 0, to: max(1, entries.count), by: entriesMax(family)))
@@ -49,7 +53,9 @@ package struct Beacon: Hashable, Sendable {
             let end = min(start + entriesMax(family), entries.count)
             let first = start == 0 ? family.zero : entries[start].address
             let last = end == entries.count ? family.highest : entries[end].address.previous
-            return Beacon(isPreferred: isPreferred, range: first...last, entries: Array(entries[start..<end]))
+            return Beacon(
+                isPreferred: isPreferred, range: first...last, entries: Array(entries[start..<end]),
+                impairment: impairment)
         }
     }
 
@@ -60,6 +66,7 @@ package struct Beacon: Hashable, Sendable {
         payload += range.lowerBound.bytes + range.upperBound.bytes
         payload += [UInt8(entries.count >> 8), UInt8(entries.count & 0xff)]
         for entry in entries { payload += entry.address.bytes + [entry.isHeld ? 1 : 0] }
+        if impairment != 0 { payload.append(impairment) }
         return LinkHeader(to: .broadcast, from: source, type: Self.etherType).frame(payload)
     }
 
@@ -71,7 +78,7 @@ package struct Beacon: Hashable, Sendable {
             let family = Self.formatBytes.first(where: { $0.value == payload[magic.count] })?.key
         else { return nil }
         // The payload is: magic (4 bytes), format (1), preference (1), the two ends of the range, the entry count (2),
-        // and the entries, each an address and one flag byte.
+        // and the entries, each an address and one flag byte. The impairment follows unless it is 0, as padding is.
         let (addressSize, headerSize) = (family.addressBytes, Self.headerBytes(family))
         guard payload.count >= headerSize, let lower = IPAddress(bytes: payload[6..<6 + addressSize]),
             let upper = IPAddress(bytes: payload[6 + addressSize..<6 + 2 * addressSize])
@@ -81,6 +88,7 @@ package struct Beacon: Hashable, Sendable {
             return nil
         }
         isPreferred = payload[5] == 1
+        impairment = payload.dropFirst(headerSize + count * (addressSize + 1)).first ?? 0
         range = lower...upper
         entries = (0..<count).compactMap { index in
             let offset = headerSize + index * (addressSize + 1)

@@ -7,9 +7,12 @@ import Glibc
 /// Not thread-safe.
 package final class LinkLossMonitor {
     private let descriptor: Int32
+    private let isForOwnDevice: Bool
 
-    /// Starts watching for losses in the caller's network namespace.
-    package init() throws(NetlinkError) {
+    /// Starts watching for losses in the caller's network namespace. With `isForOwnDevice`, any change of a device or
+    /// of its neighbour and forwarding entries counts as a loss too.
+    package init(isForOwnDevice: Bool = false) throws(NetlinkError) {
+        self.isForOwnDevice = isForOwnDevice
         descriptor = socket(
             AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), NETLINK_ROUTE)
         guard descriptor >= 0 else { throw NetlinkError(request: "netlink socket", errno: errno) }
@@ -17,6 +20,7 @@ package final class LinkLossMonitor {
         address.nl_family = sa_family_t(AF_NETLINK)
         address.nl_groups = UInt32(
             RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE | RTMGRP_IPV6_IFADDR | RTMGRP_IPV6_ROUTE)
+        if isForOwnDevice { address.nl_groups |= UInt32(RTMGRP_NEIGH) }
         let isBound = withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_nl>.size)) == 0
@@ -35,7 +39,7 @@ package final class LinkLossMonitor {
         while true {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count > 0 {
-                isLost = isLost || Self.affectedDevices(buffer[..<count]).contains(where: devices.contains)
+                isLost = isLost || affectedDevices(buffer[..<count]).contains(where: devices.contains)
             } else if count < 0, errno == ENOBUFS {
                 // The socket's buffer overflowed, so notifications were lost.
                 isLost = true
@@ -46,7 +50,7 @@ package final class LinkLossMonitor {
     }
 
     /// Parses netlink notifications and returns the indexes of the devices that lost a route or address, or went down.
-    private static func affectedDevices(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
+    private func affectedDevices(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
         var devices: [UInt32] = []
         let headerBytes = MemoryLayout<nlmsghdr>.size
         var offset = bytes.startIndex
@@ -64,7 +68,7 @@ package final class LinkLossMonitor {
     }
 
     /// The index of the device that a notification reports a loss for; nil for any other notification.
-    private static func affectedDevice(_ reply: NetlinkReply) -> UInt32? {
+    private func affectedDevice(_ reply: NetlinkReply) -> UInt32? {
         func read<T>(_ type: T.Type) -> T? {
             guard reply.payload.count >= MemoryLayout<T>.size else { return nil }
             return reply.payload.withUnsafeBytes { $0.loadUnaligned(as: type) }
@@ -73,8 +77,9 @@ package final class LinkLossMonitor {
         case Int(RTM_DELLINK): return read(ifinfomsg.self).map { UInt32(bitPattern: $0.ifi_index) }
         case Int(RTM_NEWLINK):
             return read(ifinfomsg.self).flatMap {
-                $0.ifi_flags & UInt32(IFF_UP) == 0 ? UInt32(bitPattern: $0.ifi_index) : nil
+                isForOwnDevice || $0.ifi_flags & UInt32(IFF_UP) == 0 ? UInt32(bitPattern: $0.ifi_index) : nil
             }
+        case Int(RTM_NEWNEIGH), Int(RTM_DELNEIGH): return read(ndmsg.self).map { UInt32(bitPattern: $0.ndm_ifindex) }
         case Int(RTM_DELADDR): return read(ifaddrmsg.self)?.ifa_index
         case Int(RTM_DELROUTE):
             return reply.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)].map(Links.parseUInt32)

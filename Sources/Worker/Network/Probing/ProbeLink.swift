@@ -19,7 +19,7 @@ package final class ProbeLink {
     /// killed process and is replaced.
     private static let waitSecondsMax = 3
     /// `VETH_INFO_PEER` of `linux/veth.h`.
-    private static let peer = 1
+    static let peer = 1
     /// `SOL_PACKET`, and `PACKET_QDISC_BYPASS` of `linux/if_packet.h`.
     private static let (packetLevel, bypassQueue): (Int32, Int32) = (263, 20)
 
@@ -103,7 +103,7 @@ extension Links {
     }
 
     /// Adds a route that reaches one address directly on the device, without a gateway.
-    fileprivate func setRoute(to address: IPAddress, device: UInt32) throws(NetlinkError) {
+    func setRoute(to address: IPAddress, device: UInt32) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWROUTE), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE))
         var header = rtmsg()
         header.rtm_family = UInt8(address.family.number)

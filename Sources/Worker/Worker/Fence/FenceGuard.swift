@@ -16,6 +16,9 @@ package struct FenceGuard {
     /// Stands for the device on machines that have no watchdog.
     package static let noWatchdog: String = "none"
 
+    /// Says why the last guard could not arm the watchdog.
+    static let troubleFile: String = "\(FenceFolder().path)/trouble"
+
     private let folder: FenceFolder = FenceFolder()
     private let cgroups: Cgroups = Cgroups()
     private let logger: Logger
@@ -27,7 +30,18 @@ package struct FenceGuard {
 
     package init(watchdog device: String, logger: Logger) throws {
         self.logger = logger
-        guard device != Self.noWatchdog else { return }
+        do { watchdog = device == Self.noWatchdog ? nil : try Self.arm(device) } catch {
+            try Files.write("\(error)", to: Self.troubleFile)
+            throw error
+        }
+        // No failure may end the guard from here on, because the watchdog is armed.
+        unlink(Self.troubleFile)
+    }
+
+    private static func arm(_ device: String) throws -> OpenFile {
+        guard Files.status(device)?.hasFileType(S_IFCHR) == true else {
+            throw WorkerError("\(device) is no device; 'modprobe softdog' makes /dev/watchdog")
+        }
         let descriptor: Int32 = open(device, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", device) }
         let file: OpenFile = OpenFile(descriptor, device)
@@ -36,7 +50,7 @@ package struct FenceGuard {
             try Self.disarm(file)
             throw WorkerError("\(device) is no watchdog with a timeout of \(FenceTerms.watchdogSeconds) s")
         }
-        watchdog = file
+        return file
     }
 
     /// Once `isEnding` says so, it stops all fenced pods, since nothing will guard them, and returns.

@@ -20,8 +20,6 @@ package struct NodeFence: Sendable {
         (self.command, self.logger) = (command, logger)
     }
 
-    var labels: [String: String] { command == nil ? [:] : [FenceTerms.label: "true"] }
-
     @Sendable func isCutOff() -> Bool { gate.agent?.isCutOff == true }
 
     /// Asks the guard to stop the fenced pods and to disarm the watchdog. Returns whether it has ended.
@@ -43,7 +41,7 @@ package struct NodeFence: Sendable {
     }
 
     /// Runs until the task is cancelled. The guard stays.
-    func run(_ client: any ObjectClient, _ http: HTTPClient) async {
+    func run(_ client: any ObjectClient, _ http: HTTPClient, _ board: TrialBoard) async {
         guard let agent = gate.agent, let command else { return }
         // After an upgrade the new guard takes over the armed watchdog, and the pods go on.
         // Another device must be disarmed instead, which `SupervisedProcess` asks for.
@@ -53,7 +51,8 @@ package struct NodeFence: Sendable {
             _ = Self.endGuard(SIGKILL)
         }
         async let guarding: Void = SupervisedProcess("fencing guard", command, pidFile: Self.pidFile, logger: logger)
-            .keepRunning()
+            .keepRunning(crashLoopPause: .seconds(10))
+        async let trying: Void = GuardTrial(process: TrackedProcess(pidFile: Self.pidFile), board: board).run()
         await agent.run(client) { witness in
             let endpoint: HTTPEndpoint = HTTPEndpoint(host: witness.host, port: witness.port, isSecure: true)
             do {
@@ -67,5 +66,6 @@ package struct NodeFence: Sendable {
             }
         }
         await guarding
+        await trying
     }
 }

@@ -112,6 +112,7 @@ package struct WorkerTeardown {
         try Overlay.remove()
         // An interrupted firewall check may have left its veth pair behind.
         try ProbeLink.remove()
+        try TrialPod.remove()
     }
 
     private func removeAddresses() throws { try LocalAddresses.remove(ownAddresses) }

@@ -15,6 +15,11 @@ package struct CNIConfigurationFile: Sendable {
         self.logger = logger
     }
 
+    /// Whether the directory has a configuration that a runtime reads, of any program.
+    static func hasAny(in directory: String = Self.directory) -> Bool {
+        Files.names(in: directory).contains { name in [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) } }
+    }
+
     /// Writes the configuration `generated`, merging it into the existing file if there is one. A file that cannot be
     /// merged is renamed and replaced.
     package func write(_ generated: String) throws {

@@ -57,6 +57,20 @@ package enum NetworkSettings {
         }
     }
 
+    /// The settings that another program has changed since `apply`. Those that this kernel lacks are left out.
+    package static func differences(
+        _ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger
+    ) -> [SettingDifference] {
+        func differing(_ settings: [(String, Int)]) -> [SettingDifference] {
+            settings.filter { name, wanted in KernelSetting(name).value.map { $0 != wanted } ?? false }
+                .map { name, wanted in SettingDifference(name: name, wanted: wanted) }
+        }
+        let ipv6 = families.contains(.v6) ? differing(ipv6Settings) : []
+        return differing(commonSettings)
+            + (ipv6.isEmpty ? [] : differing(routerAdvertisementSettings(addresses, logger)))
+            + ipv6
+    }
+
     /// Returns the `accept_ra=2` settings that keep routes from router advertisements. Without them, enabling IPv6
     /// forwarding removes those routes, including the default route. They cover the interfaces that have such routes or
     /// one of the node's addresses, but never those of pods.

@@ -73,6 +73,13 @@ package struct MachineSettings: Sendable {
         }
     }
 
+    /// The settings that have become insufficient since `apply`.
+    package func differences(_ rule: Rule) -> [SettingDifference] {
+        desiredSettings.filter { KernelSetting($0.name, in: folder).value.map($0.isAcceptable) == false }.map {
+            SettingDifference(name: $0.name, wanted: $0.value, folder: folder, isReserved: rule == .require)
+        }
+    }
+
     /// Whether the worker may change machine-wide settings: it runs in the host's PID and network namespaces.
     static var isInHostNamespaces: Bool {
         guard let network = Files.readLink("/proc/self/ns/net") else { return false }

@@ -6,6 +6,8 @@ import Logging
 package struct SupervisedProcess: Sendable {
     private static let checkInterval: Duration = .milliseconds(500)
     private static let stopSecondsMax = 5
+    /// A helper that ends so many times in a row right after its start is started again only after `crashLoopPause`.
+    private static let quickEndsMax = 10
 
     private let name: String
     private let command: [String]
@@ -21,7 +23,7 @@ package struct SupervisedProcess: Sendable {
     }
 
     /// Starts the program and restarts it whenever it exits, until the task is cancelled.
-    package func keepRunning() async {
+    package func keepRunning(crashLoopPause: Duration = .zero) async {
         if process.pid != nil, !process.runs(command) {
             logger.notice("the \(name) that runs is another program or has other flags: it is replaced")
             await stop()
@@ -29,10 +31,15 @@ package struct SupervisedProcess: Sendable {
         // `child` is set only if this process started the helper, and must therefore reap it. `process.pid` also finds
         // a helper that an earlier supervisor started.
         var child: pid_t?
+        var quickEnds = 0
         while !Task.isCancelled {
             if let pid = child, Subprocess.hasEnded(pid) {
                 logger.warning("the \(name) has ended and is started again")
                 child = nil
+                quickEnds += 1
+                if quickEnds >= Self.quickEndsMax { do { try await Task.sleep(for: crashLoopPause) } catch { return } }
+            } else {
+                quickEnds = 0
             }
             if child == nil, process.pid == nil {
                 do { child = try start() } catch { logger.error("the \(name) does not start: \(error)") }

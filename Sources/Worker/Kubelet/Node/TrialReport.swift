@@ -1,0 +1,64 @@
+// Turns the outcomes of a worker's trials into conditions of its Node, and into the label for fencing. No I/O.
+import API
+import Fencing
+import Health
+import Pods
+
+/// A trial that is in neither collection does not apply to this worker, so its condition is removed.
+package struct TrialReport: Equatable, Sendable {
+    package var outcomes: [NodeTrial: TrialOutcome]
+    /// The trials without a result since the worker started. The Node keeps what it says about them, so that a restart
+    /// changes nothing.
+    package var pending: Set<NodeTrial>
+
+    package init(outcomes: [NodeTrial: TrialOutcome] = [:], pending: Set<NodeTrial> = []) {
+        (self.outcomes, self.pending) = (outcomes, pending)
+    }
+
+    /// Returns a Node's status with the trials' conditions. They come first, because scripts expect `Ready` last. They
+    /// get the same heartbeat time as `Ready`, which tells them from those that a replaced worker has left behind.
+    package func added(to status: JSON, now: Nanoseconds) -> JSON {
+        let old: [JSON] = status["conditions"]?.elements ?? []
+        let time: JSON = .string(TimeText.text(now))
+        let trials: [JSON] = NodeTrial.allCases.compactMap { (trial: NodeTrial) -> JSON? in
+            let previous: JSON? = old.first { $0["type"]?.string == trial.rawValue }
+            var condition: JSON
+            if let outcome = outcomes[trial] {
+                condition = Self.condition(trial, outcome, previous: previous, time: time)
+            } else if pending.contains(trial), let previous {
+                condition = previous
+            } else {
+                return .none
+            }
+            condition["lastHeartbeatTime"] = time
+            return condition
+        }
+        var status = status
+        status["conditions"] = .array(trials + old.filter { NodeTrial(rawValue: $0["type"]?.string ?? "") == nil })
+        return status
+    }
+
+    /// A merge patch that gives the Node the label for fencing or takes it away; nil if the label is right.
+    package func labelPatch(for node: JSON) -> JSON? {
+        if pending.contains(.fencing) || outcomes[.fencing] == .unknown { return .none }
+        let wanted: String? = outcomes[.fencing] == .passed ? "true" : nil
+        if node.labels[FenceTerms.label] == wanted { return .none }
+        let value: JSON = wanted == nil ? .null : "true"
+        return ["metadata": ["labels": .object([FenceTerms.label: value])]]
+    }
+
+    private static func condition(_ trial: NodeTrial, _ outcome: TrialOutcome, previous: JSON?, time: JSON) -> JSON {
+        let (status, reason, message): (String, String, String) =
+            switch outcome {
+            case .passed: ("False", "TrialPassed", "the worker's trial passes")
+            case .failed(let text): ("True", "TrialFailed", text)
+            case .unknown: ("Unknown", "TrialHasNoResult", "the worker's trial has no recent result; its log says why")
+            }
+        var since: JSON = time
+        if previous?["status"]?.string == status, let earlier = previous?["lastTransitionTime"] { since = earlier }
+        return [
+            "type": .string(trial.rawValue), "status": .string(status), "lastHeartbeatTime": time,
+            "lastTransitionTime": since, "reason": .string(reason), "message": .string(message)
+        ]
+    }
+}

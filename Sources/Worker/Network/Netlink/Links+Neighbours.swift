@@ -1,0 +1,29 @@
+// Reads back the neighbour and VXLAN forwarding entries of a device.
+import API
+import CLinux
+import Glibc
+
+extension Links {
+    /// A permanent entry. `vni` is nil for a neighbour entry, and for a forwarding entry with the device's own VNI.
+    typealias PermanentEntry = (address: IPAddress, mac: [UInt8], vni: UInt32?)
+
+    /// Lists the permanent neighbour entries of an address family or, with `AF_BRIDGE`, the forwarding entries.
+    func permanentEntries(_ family: Int32, on index: UInt32) throws(NetlinkError) -> [PermanentEntry] {
+        var request = NetlinkRequest(type: Int(RTM_GETNEIGH), flags: Int(NLM_F_DUMP))
+        var header = ndmsg()
+        header.ndm_family = UInt8(family)
+        request.append(structure: header)
+        let size = MemoryLayout<ndmsg>.size
+        var entries: [PermanentEntry] = []
+        try socket.dump(request, "list neighbours") { reply in
+            guard reply.payload.count >= size else { return }
+            let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ndmsg.self) }
+            guard message.ndm_ifindex == Int32(index), message.ndm_state & UInt16(NUD_PERMANENT) != 0 else { return }
+            let attributes = reply.attributes(after: size)
+            guard let address = attributes[UInt16(NDA_DST)].flatMap({ IPAddress(bytes: $0) }) else { return }
+            let vni = attributes[UInt16(NDA_VNI)].map { Self.parseUInt32($0) }
+            entries.append((address, attributes[UInt16(NDA_LLADDR)] ?? [], vni))
+        }
+        return entries
+    }
+}

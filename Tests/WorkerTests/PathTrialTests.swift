@@ -1,0 +1,93 @@
+// The trial pod on a real kernel: its attempts cross forwarding, the tunnel and the rules for Services.
+import API
+import Health
+import Logging
+import NetDNS
+import Network
+import Proxy
+import System
+import Testing
+import Worker
+
+@Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
+struct PathTrialTests {
+    private static func node(_ number: Int, _ address: String) -> JSON {
+        let ranges: JSON = [.string("10.244.\(number).0/24"), .string("fd00:10:244:\(number)::/64")]
+        let conditions: JSON = [
+            ["type": "Ready", "status": "True"], ["type": "PodNetworkUnreachable", "status": "False"]
+        ]
+        let addresses: JSON = [["type": "InternalIP", "address": .string(address)]]
+        return [
+            "metadata": ["name": .string("w\(number)")], "spec": ["podCIDRs": ranges],
+            "status": ["conditions": conditions, "addresses": addresses]
+        ]
+    }
+
+    /// Makes rounds until `isDone`, and returns the outcomes then.
+    private static func settle(
+        _ trials: PathTrials, _ plan: TrialPlan, _ isDone: ([NodeTrial: TrialOutcome]) -> Bool
+    ) -> [NodeTrial: TrialOutcome] {
+        var outcomes: [NodeTrial: TrialOutcome] = [:]
+        for _ in 0..<200 {
+            outcomes = trials.round(plan).compactMapValues { $0 }
+            if isDone(outcomes) { break }
+        }
+        return outcomes
+    }
+
+    @Test func `a blocked tunnel, forwarding that is off and missing DNS fail their trials, until they are mended`()
+        throws
+    {
+        let node = try TestNode(pods: [], isDual: true)
+        let nodes = [Self.node(1, TestNode.address), Self.node(2, TestNode.outside)]
+        let peers = nodes.compactMap { OverlayPeer($0) }
+        let far = try node.inside(.outside) {
+            try Overlay(me: peers[1], backend: .vxlan).reconcile(peers)
+            for name in ["ipv4/ip_forward", "ipv6/conf/all/forwarding"] { try writeKernelSetting("net/\(name)", "1") }
+            return Unguarded(try TrialPod(ranges: peers[1].podNetworks))
+        }
+        try node.inside {
+            try Overlay(me: peers[0], backend: .vxlan).reconcile(peers)
+            var plan = TrialPlan(ranges: peers[0].podNetworks)
+            (plan.peers, plan.service) = ([try #require(TrialPeer(nodes[1], peers[1]))], IPAddress("10.96.0.0"))
+            var state = ServiceState()
+            let (service, pod) = (try #require(plan.service), try #require(IPAddress("10.244.1.255")))
+            TrialService.add(at: service, pod: pod, node: "w1", to: &state)
+            try RuleKeeper(place: try Sample.place(), logger: Logger(label: "test")).apply(state, changed: [])
+            try Self.check(plan)
+        }
+        withExtendedLifetime(far) {}
+    }
+
+    private static func check(_ plan: TrialPlan) throws {
+        let trials = PathTrials(
+            name: try #require(DNSName("a.test")), silentNodeRepeats: 6, answerWait: .milliseconds(50),
+            logger: Logger(label: "test"))
+        let well: [NodeTrial: TrialOutcome] = [.service: .passed, .podNetwork: .passed]
+        func run(_ line: String) throws { try Subprocess.run(["sh", "-c", line]) }
+        #expect(settle(trials, plan) { $0 == well } == well)
+
+        try run("nft 'table ip wall { chain c { type filter hook input priority 0; udp dport 8472 drop; }; }'")
+        let blocked = settle(trials, plan) { _ in trials.reachesNoPeer }
+        let text = "\(blocked[.podNetwork] ?? .unknown)"
+        #expect(blocked[.service] == .passed)
+        #expect(text.contains("pods on w2 (10.244.2.255): no answer") && text.contains("(fd00:10:244:2:ffff:"))
+
+        try run("nft delete table ip wall; echo 0 >/proc/sys/net/ipv4/ip_forward")
+        let stopped = settle(trials, plan) { $0[.service] != .passed }
+        #expect(stopped[.service] == .failed("the trial Service at 10.96.0.0: no answer"))
+
+        try run("echo 1 >/proc/sys/net/ipv4/ip_forward; ip link delete \(TrialPod.device)")
+        #expect(settle(trials, plan) { $0 == well } == well)
+
+        var withDNS = plan
+        withDNS.nameServers = [try #require(IPAddress(TestNode.address))]
+        let deaf = settle(trials, withDNS) { $0[.dns] != nil }
+        #expect("\(deaf[.dns] ?? .unknown)".contains("the cluster's DNS at \(TestNode.address): "))
+    }
+
+    @Test(arguments: ["10.244.1.0/31", "fd00::/120"])
+    func `a range whose last address a pod could get has no trial pod`(_ range: String) throws {
+        #expect(TrialPod.address(in: try #require(CIDR(range))) == nil)
+    }
+}
