@@ -61,14 +61,16 @@ package final class FenceAgent: Sendable {
     package var isCutOff: Bool { state.withLock { $0.lease != nil && $0.permit.end <= Clock.sinceBoot() } }
 
     /// A Lease that went with its Node has taken the list of fenced pods with it. So each pod is looked up once under
-    /// each Lease. Returns false before the first renewal, and throws if the pod is gone.
+    /// each Lease. A restore deletes the Lease too. Returns false before the first renewal. Throws if the pod is gone,
+    /// or while a node has not reported since a restore.
     package func confirm(_ pod: JSON, _ client: any ObjectClient) async throws(StatusError) -> Bool {
         if state.withLock({ $0.confirmed.contains(pod.uid) }) { return true }
         guard let lease = state.withLock({ $0.lease }) else { return false }
         let stored: JSON = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
-        guard stored.uid == pod.uid, stored["status", "phase"] != "Failed" else {
+        guard stored.uid == pod.uid, FenceReport.belongs(stored, to: node) else {
             throw Status.notFound(.pods, pod.name)
         }
+        try await FenceReport.requireAll(client)
         return state.withLock { state in
             if state.lease == lease { state.confirmed.insert(pod.uid) }
             return state.lease == lease
@@ -110,6 +112,27 @@ package final class FenceAgent: Sendable {
         async let choosing: Void = keepChoosing(client)
         repeat { await collectVouches(ask) } while await pause(seconds: 1)
         await choosing
+    }
+
+    /// Sends a `FenceReport` under each new Lease, until the task is cancelled. `running` returns the UIDs of the fenced
+    /// pods that may have processes or mounts here.
+    package func keepReporting(_ client: any ObjectClient, running: @Sendable () throws -> [String]) async {
+        var reported: String?
+        var lastObstacle: String = ""
+        repeat {
+            guard let lease = state.withLock({ $0.lease }), lease != reported else { continue }
+            var obstacle: String = ""
+            do {
+                let strays: [String] = try await FenceReport.send(node: node, running: try running(), client)
+                if !strays.isEmpty { obstacle = "these pods have yet to stop: \(strays.joined(separator: " "))" }
+            } catch { obstacle = "\(error)" }
+            if obstacle.isEmpty {
+                reported = lease
+            } else if obstacle != lastObstacle {
+                logger.notice("fencing: the node cannot report what it runs: \(obstacle)")
+            }
+            lastObstacle = obstacle
+        } while await pause(seconds: 1)
     }
 
     private func prolong(_ state: inout State, from began: Int64) {

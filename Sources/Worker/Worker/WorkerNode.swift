@@ -139,6 +139,7 @@ package final class WorkerNode: Sendable {
                 if configuration.overlay != .foreign { group.addTask { await self.network.run() } }
                 group.addTask { await self.hostPorts.run() }
                 if fence.gate.agent != nil { group.addTask { await self.fence.run(self.client, self.probeClient) } }
+                if fence.gate.agent != nil { group.addTask { await self.fence.gate.keepReporting(self.client) } }
                 if let policies = self.policies { group.addTask { await policies.run() } }
                 group.addTask { await self.makeMasterList(kubelet).run() }
                 if configuration.rotatesCertificates {

@@ -40,8 +40,8 @@ package struct FenceGate: Sendable {
                 if !Files.exists("\(folder.pods)/\(pod.uid)") {
                     try Files.writeInPlace([], to: "\(folder.pods)/\(pod.uid)")
                 }
-                // The guard may have listed the pods just before.
-                if agent.allows(pod.uid) { return pass }
+                // The guard may have listed the pods just before, and the permit may be that of a new Lease.
+                if agent.allows(pod.uid), try await agent.confirm(pod, client) { return pass }
             }
             try await Task.sleep(for: .milliseconds(100))
         }
@@ -49,6 +49,11 @@ package struct FenceGate: Sendable {
             description: agent.allows(pod.uid)
                 ? "fencing: the guard does not run; the worker's log says why"
                 : "fencing: the masters have not confirmed that the pod is still this node's")
+    }
+
+    /// Tells a restored cluster when this node runs no fenced pod that it does not know. Runs until it is cancelled.
+    package func keepReporting(_ client: any ObjectClient) async {
+        await agent?.keepReporting(client) { [folder] in try Files.list(folder.pods) }
     }
 
     func didMount(_ uid: String) throws(FileError) { try folder.update(uid, isReleased: false) }
