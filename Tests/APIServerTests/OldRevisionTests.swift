@@ -55,6 +55,9 @@ struct OldRevisionTests {
         #expect(try await names(server, "/api/v1/configmaps" + exact) == ["a", "b", "c"])
         try await server.replica.compact(to: server.replica.view().revision)
         for path in [next, Self.maps + exact] { #expect(try server.curl("GET", path).status == 410) }
+        // A token of the revision 9000000000, as a client may have it from before a restore.
+        let future = "eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6OTAwMDAwMDAwMCwic3RhcnQiOiJhXHUwMDAwIn0"
+        #expect(try server.curl("GET", Self.maps + "?limit=5&continue=" + future).status == 410)
         await server.stop()
     }
 

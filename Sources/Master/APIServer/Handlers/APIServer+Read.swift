@@ -86,6 +86,11 @@ extension APIServer {
                 switch outcome {
                 case .success(let read): answerList(exchange, resource, query, read)
                 case .failure(let error) where error.isExpired: refuseExpired(exchange, query, error)
+                // A token from a revision that the cluster has not reached belongs to a history before a restore.
+                case .failure(let error)
+                where query.continueToken != nil
+                    && error.status["details", "causes"]?.elements.first?["reason"] == "ResourceVersionTooLarge":
+                    refuseExpired(exchange, query, error)
                 case .failure(let error): exchange.fail(error)
                 }
             }
