@@ -126,8 +126,9 @@ struct JoinCommand: AsyncParsableCommand {
             files: NodeFiles(dataDirectory: directory))
         let existing = try machine.settings(.worker)
         if let existing { try requireSameJoin(existing, join, directory) }
-        join.replacesCertificates = try existing != nil && join.files.hasExpiredCertificate(now: Timestamp.nowSeconds())
         let formerCertificates = try join.files.certificateTexts()
+        if existing != nil { try await returnToFormerAuthority(join, group, logger) }
+        join.replacesCertificates = try existing != nil && join.files.hasExpiredCertificate(now: Timestamp.nowSeconds())
         if let master = try machine.settings(.master) {
             try await issueCertificateLocally(join, directory, InstalledMaster(master).identity)
         } else {
@@ -153,6 +154,19 @@ struct JoinCommand: AsyncParsableCommand {
                     + "again, stop it (systemctl stop tern-worker) and remove \(machine.settingsFile(.worker)) and "
                     + "\(directory)/pki")
         }
+    }
+
+    /// A restore can bring back a CA that this worker no longer trusts. If the masters have it, the worker trusts it
+    /// again and drops its certificates, which they do not know.
+    private func returnToFormerAuthority(_ join: NodeJoin, _ group: any EventLoopGroup, _ logger: Logger) async throws {
+        guard try NodeJoin.pinnedChain(try PrivateFile.read(join.files.authority), caHash) == nil else { return }
+        let authority: String
+        do { authority = try await join.fetchAuthority(group, logger) } catch let error as WorkerError {
+            return printError("warning: --ca-hash names a former CA, and the worker keeps its certificates: \(error)")
+        }
+        // In this order, a repeated command completes an interrupted one.
+        try join.files.removeCertificates()
+        try PrivateFile.write(authority, to: join.files.authority, mode: 0o644)
     }
 
     /// Issues the certificate of a worker on a master from the local CA. The masters refuse a join token for a master's

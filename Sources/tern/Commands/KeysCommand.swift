@@ -149,6 +149,9 @@ struct KeysCommand: AsyncParsableCommand {
             try rollout.renewKubeconfigs(key)
             await rollout.close()
             printLine("The \(key.rawValue) key is replaced.")
+            printLine("Every backup so far would bring the old key back. Make a new one now, on a master:")
+            printLine("  tern backup \(MachineHealth.backupDirectory)")
+            printLine("If backups go offsite, also run 'tern offsite run'.")
         }
     }
 
