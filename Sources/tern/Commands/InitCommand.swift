@@ -46,6 +46,7 @@ struct InitCommand: AsyncParsableCommand {
         var waitSeconds = Self.readyTimeoutSeconds
         if let existing = try machine.settings(.master) {
             settings = try settingsForRepeatedInit(existing)
+            try await MasterAddressChange(settings, identity: identity)?.requireNoOriginal()
             if settings != existing {
                 try machine.write(settings)
                 isRunning = try machine.restart(.master)

@@ -38,6 +38,28 @@ struct MasterAddressChange {
         others = members.filter { $0.id != ownMember.id }
     }
 
+    /// Throws if this member still answers at its old address, on another machine. This machine is then its clone.
+    func requireNoOriginal() async throws {
+        guard try !MachineAddress.isLocal(ownMember.host) else { return }
+        let endpoint: EndpointArguments = EndpointArguments(
+            master: "https://\(ownMember.host.bracketed):\(storePort)", identity: identity)
+        var response: ProtobufReader
+        do { response = ProtobufReader(try await endpoint.call("Maintenance/Status", [])) } catch is CommandFailure {
+            return
+        }
+        // A StatusResponse has the header in field 1, whose field 2 is the member's ID.
+        while try response.next() {
+            guard response.field == 1 else { continue }
+            var header: ProtobufReader = try response.message()
+            while try header.next() {
+                guard header.field == 2, try header.uint64() == ownMember.id.rawValue else { continue }
+                throw CommandFailure(
+                    "nothing was changed: the master \(ownMember.name) runs at \(ownMember.host), so this machine is "
+                        + "its clone. Stop the master here: systemctl disable --now tern-master")
+            }
+        }
+    }
+
     /// Updates this master's peer address in the member list. Tries the other masters first, because this master has no
     /// majority until they know its new address.
     func run() async throws {
