@@ -16,7 +16,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption", "LocalHosts", "Health"
+    "Drill", "Fencing", "Adoption", "Recovery", "LocalHosts", "Health"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -223,6 +223,7 @@ let package = Package(
         module("Sources/Master/Scheduler", uses: "API CEL Logging"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
+        module("Sources/Master/Recovery", uses: "API Fencing KVCore Objects Operations System"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd Objects Operations"),
         module(
             "Sources/Master/Master",
@@ -261,6 +262,7 @@ let package = Package(
             uses: """
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
                 KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
+                Fencing Recovery
                 Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
                 Health LocalHosts NIOCore NIOPosix
                 """),
@@ -330,6 +332,7 @@ let package = Package(
                 NodeHost PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging
                 Health NIOCore NIOPosix
                 """),
+        tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
         tests("ChaosTests", uses: "ChaosCore"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),

@@ -64,6 +64,7 @@ func imports(_ text: String) -> Set<String> {
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
         ),
         ("Sources/Master/Adoption", ["API", "KVCore", "KVEtcd", "Objects", "Operations"]),
+        ("Sources/Master/Recovery", ["API", "Fencing", "KVCore", "Objects", "Operations", "System"]),
         ("Sources/Master/Kinds", ["Objects", "System", "API", "CEL", "KVCore", "NetPKI"]),
         ("Sources/Master/Access", ["Kinds", "System", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
         (
@@ -105,7 +106,7 @@ func imports(_ text: String) -> Set<String> {
     static let ours: Set<String> = [
         "Raft", "API", "APIClient", "CEL", "NetPKI", "NetDNS", "NetBalancer", "NetGRPC", "NetHTTP", "Protobuf",
         "KVCore", "KVDisk", "KVReplica", "KVEtcd", "KVGateway", "Objects", "Kinds", "Access", "Admission", "Scheduler",
-        "Controllers", "APIServer", "Master", "Proxy", "NetHTTP2",
+        "Recovery", "Controllers", "APIServer", "Master", "Proxy", "NetHTTP2",
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",

@@ -40,16 +40,19 @@ struct CommandTests {
             for name in members.names { #expect(inspected.contains("\"\(name)\"")) }
 
             for name in members.names { members.kill(name) }
+            var revisions: Set<Int64> = []
             for name in members.names {
                 let restored = members.tern(
                     """
                     snapshot restore snap --at \(second) --name \(name) --data-dir new-\(name) \
                     --initial-cluster \(members.cluster(members.names))
                     """)
-                #expect(restored.hasPrefix("restored 8 keys of revision 9 as revision 1000000013\n"), "\(restored)")
+                #expect(restored.hasPrefix("restored 8 keys of revision 9 as revision "), "\(restored)")
+                revisions.insert(try Self.revision(in: restored))
                 let again = members.tern("snapshot restore snap --name \(name) --data-dir new-\(name)")
                 #expect(again.contains("[exit "), "an existing directory was overwritten: \(again)")
             }
+            #expect(revisions.count == 1, "the members have different states")
             // One of the old members starts again beside the new ones.
             for name in ["a", "b"] { members.start(name, data: "\(members.folder)/new-\(name)") }
             members.start("c")
@@ -69,6 +72,27 @@ struct CommandTests {
         }
     }
 
+    private static func revision(in output: String) throws -> Int64 {
+        try #require(output.firstMatch(of: #/as revision (\d+)/#).flatMap { Int64($0.1) }, "\(output)")
+    }
+
+    @Test func `each restore of one snapshot begins above the last, unless a flag says by how much`() async throws {
+        try await withMembers(["a"]) { members in
+            try startAll(members)
+            _ = members.etcdctl("a", "put k v")
+            _ = members.tern("snapshot save snap --endpoint \(members.client("a"))")
+            let restore = "snapshot restore snap --data-dir"
+            let first = try Self.revision(in: members.tern("\(restore) first"))
+            let second = try Self.revision(in: members.tern("\(restore) second"))
+            let cluster = "--initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2 --generation \(time(nil) + 1)"
+            let third = try ["a", "b"].map {
+                try Self.revision(in: members.tern("\(restore) third-\($0) --name \($0) \(cluster)"))
+            }
+            #expect(first < second && second < third[0] && third[0] == third[1] && third[0] < 1 << 53)
+            #expect(try Self.revision(in: members.tern("\(restore) exact --bump-revision 5")) == 7)
+        }
+    }
+
     @Test func `a cut or altered file, or a time outside the file, restores nothing`() async throws {
         try await withMembers(["a"]) { members in
             try startAll(members)
@@ -80,7 +104,8 @@ struct CommandTests {
                 "cut", "altered", "missing", "snap --at 1999-01-01T00:00:00Z", "snap --at yesterday",
                 "snap --revision 99999",
                 "snap --revision 3 --at 0", "snap --name z --initial-cluster a=http://127.0.0.1:1",
-                "snap --bump-revision 9223372036854775807"
+                "snap --bump-revision 9223372036854775807", "snap --generation 2999-01-01T00:00:00Z",
+                "snap --generation 1999-01-01T00:00:00Z", "snap --generation $(date +%s) --bump-revision 1"
             ]
             for arguments in wrong {
                 let answer = members.tern("snapshot restore \(arguments) --data-dir made")
@@ -113,7 +138,7 @@ struct CommandTests {
             #expect(asked.contains("to do: stop the removed members and never start them"), "\(asked)")
             #expect(asked.contains("nothing was changed") && asked.contains("[exit "), "\(asked)")
             let done = members.tern("member recover --data-dir a --name a --accept-data-loss")
-            #expect(done.contains("done: revision 10000000"), "\(done)")
+            #expect(done.contains(#/done: revision \d{16};/#), "\(done)")
             // The two lost members of the old cluster return and elect a leader, until they reach the recovered member.
             for name in ["b", "c"] { members.start(name) }
             try #require(members.isServing("b"))

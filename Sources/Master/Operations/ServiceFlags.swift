@@ -71,6 +71,9 @@ package struct ServiceFlags: Hashable, Sendable {
         return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "")
     }
 
+    /// All arguments that the service gets.
+    package var arguments: [String] { flags + options }
+
     /// Whether `flags` contains these arguments consecutively, as it does when the same command is run again.
     package func contains(_ words: [String]) -> Bool {
         words.isEmpty || flags.indices.contains { flags[$0...].starts(with: words) }

@@ -6,6 +6,7 @@ import Glibc
 import KVCore
 import KVEtcd
 import Operations
+import Recovery
 import Worker
 
 struct BackupCommand: AsyncParsableCommand {
@@ -59,9 +60,21 @@ struct BackupCommand: AsyncParsableCommand {
         try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
         let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
         try copyIdentity(identity, to: "\(workDirectory)/pki")
-        if let settings { try Subprocess.run(["cp", settings, "\(workDirectory)/master.env"]) }
+        if let settings { try copySettings(settings, to: workDirectory) }
         try pack(workDirectory, into: file)
         return contents
+    }
+
+    /// Copies the settings file, and the files that its flags name.
+    private static func copySettings(_ file: String, to workDirectory: String) throws {
+        try Subprocess.run(["cp", file, "\(workDirectory)/master.env"])
+        for path in SettingsFiles.named(by: ServiceFlags(.master, file: try Files.text(file))?.arguments ?? []) {
+            let target: String = "\(workDirectory)/\(SettingsFiles.folder)\(path)"
+            do {
+                try Files.makeDirectory(Files.parent(of: target), mode: 0o700)
+                try Files.write(try Files.read(path), to: target, mode: Files.status(path)?.permissions ?? 0o600)
+            } catch { printError("warning: the backup lacks a file that the master's settings name: \(error)") }
+        }
     }
 
     /// Copies the same identity files that a joining master receives; `SealedIdentity` lists their names.

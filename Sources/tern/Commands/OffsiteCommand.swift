@@ -120,6 +120,7 @@ struct OffsiteMaster: ParsableArguments {
 
     /// Stores the settings for this cluster, if a backup with them works.
     func adopt(_ given: OffsiteSettings) async throws {
+        try await requireNoOriginal(using: given.remote)
         var settings: OffsiteSettings = given
         settings.cluster = try await read(OffsiteSettings.key).cluster
         try await backUp(settings, try lockScratch())

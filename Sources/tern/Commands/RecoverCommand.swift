@@ -7,6 +7,7 @@ import KVCore
 import KVReplica
 import Master
 import Raft
+import Recovery
 import System
 
 extension MemberCommand {
@@ -30,7 +31,8 @@ extension MemberCommand {
                 not record which member it belongs to and several members have the name given by --name.
                 """)
         var initialClusterToken = "etcd-cluster"
-        @Option(help: "Amount by which to increase the revision.") var bumpRevision: Int64 = 1_000_000_000
+        @Option(help: "Amount by which to increase the revision. [default: up to the time in microseconds]")
+        var bumpRevision: Int64?
         @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
         var thoughOthersAnswer = false
         @Flag(help: "Recover. Without this flag the command only prints what would happen.") var acceptDataLoss = false
@@ -81,7 +83,8 @@ extension MemberCommand {
             let id = me.id
             let others = state.sortedMembers.filter { $0.id != id && stopped.configuration.contains($0.id) }
             // The content of the new cluster's store. It is written only after the operator has accepted the plan.
-            let store = try stopped.begin(after: bumpRevision)
+            var store = try stopped.begin(after: bumpRevision ?? Generation.bumpNow(from: state.revision))
+            let fencingNotes: [String] = store.awaitFencingReports()
             let lastApplied = state.counters.applied
             var summary = [
                 "kept:  \(state.view.keyCount) keys up to revision \(state.revision)",
@@ -105,7 +108,8 @@ extension MemberCommand {
                 summary.append(
                     "note:  this member's log is damaged and lacks its last entries. Another member may have them")
             }
-            return Plan(store: store, me: me, others: others, clusters: stopped.clusters, summary: summary)
+            return Plan(
+                store: store, me: me, others: others, clusters: stopped.clusters, summary: summary + fencingNotes)
         }
 
         /// Finds this member in the stored member list. Uses the ID in the identity file if there is one, then the ID

@@ -13,6 +13,7 @@ import Master
 import NetPKI
 import Operations
 import Raft
+import Recovery
 import Worker
 
 struct RestoreCommand: AsyncParsableCommand {
@@ -20,10 +21,14 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore", abstract: "Make this machine a master again, with the data of a backup.",
         discussion: """
             Stop the masters on all machines first. Afterwards 'tern init' on this one prints the command with which \
-            the others join, with --replace. Existing data on this machine is kept next to the restored data.
+            the others join, with --replace. Existing data on this machine is kept next to the restored data. At \
+            an address that no master of the backup had, the result is a copy that leaves its original alone.
             """)
-    @Argument(help: "A file that 'tern backup' wrote; or an offsite backup, or its folder for the newest: REMOTE:PATH.")
-    var file: String
+    @Argument(
+        help: ArgumentHelp(
+            "A file that 'tern backup' wrote; or an offsite backup, or its folder for the newest: REMOTE:PATH.",
+            valueName: "file"))
+    var backup: String?
     @Option(help: "For an offsite backup: the file with the private key, from age-keygen.") var identityFile: String?
     @Option(help: "For an offsite backup: rclone's configuration. [default: rclone's own]") var rcloneConfig: String?
     @Option(help: "If the file is a snapshot of kubeadm's etcd: that cluster's pki directory.") var kubeadmPki: String?
@@ -38,15 +43,24 @@ struct RestoreCommand: AsyncParsableCommand {
             This master's address. [default: the one in this machine's master settings; without such settings, the one \
             in the backup if this machine has that address, else this machine's own]
             """) var advertiseAddress: String?
+    @Flag(help: "Only restore into a temporary directory, and say what the backup holds. A master may run meanwhile.")
+    var rehearse: Bool = false
+    @Flag(help: "Take the place of the backup's cluster. Without a file: let the copy that runs here take it.")
+    var originalIsGone: Bool = false
+    @Flag(help: "Go on even if addresses of the backup's masters answer, because other programs listen there.")
+    var thoughOthersAnswer: Bool = false
     @OptionGroup var machine: MachineServices
 
-    /// Added to the backup's revision, so that the new cluster reuses no revision that clients may have seen.
-    private static let revisionBump: Int64 = 1_000_000_000
+    var file: String { backup ?? "" }
     private var store: String { "\(machine.dataDir)/store" }
     /// The directory with the cluster's CAs and keys.
-    private var identity: String { "\(machine.dataDir)/pki" }
+    var identity: String { "\(machine.dataDir)/pki" }
 
     func validate() throws {
+        guard backup != nil || originalIsGone else { throw ValidationError("Missing expected argument '<file>'") }
+        guard !rehearse || !originalIsGone else {
+            throw ValidationError("--rehearse and --original-is-gone exclude each other")
+        }
         guard encryptionProviderConfig == nil || kubeadmPki != nil else {
             throw ValidationError("--encryption-provider-config needs --kubeadm-pki")
         }
@@ -54,11 +68,15 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to restore a master")
+        guard backup != nil else {
+            return try await OriginalCluster.takeOver(machine, thoughOthersAnswer: thoughOthersAnswer)
+        }
         let isOffsite: Bool = file.hasSuffix(OffsiteName.suffix) || (file.contains(":") && !Files.exists(file))
         guard identityFile != nil || !isOffsite else {
             throw CommandFailure("an offsite backup needs its private key: --identity-file FILE")
         }
         guard identityFile != nil || Files.exists(file) else { throw CommandFailure("\(file): no such file") }
+        if rehearse { return try await runRehearsal() }
         let manifest: String = KubeadmMachine(directory: KubeadmMachine.defaultDirectory).manifest(.apiServer)
         guard kubeadmPki == nil || !Files.exists(manifest) else {
             throw CommandFailure("\(manifest) exists: move the control plane's manifests away on every machine first")
@@ -67,19 +85,38 @@ struct RestoreCommand: AsyncParsableCommand {
         let workDirectory = "\(machine.dataDir)/restoring"
         let lockDescriptor = try createLockedDirectory(workDirectory)
         defer { cleanUp(workDirectory, lockDescriptor) }
-        var local: RestoreCommand = self
-        if let identityFile {
-            local.file = "\(workDirectory)/backup.tar.gz"
-            let remote: OffsiteRemote = try OffsiteRemote(configuration: rcloneConfig, scratch: workDirectory)
-            let name: String = file.hasSuffix(OffsiteName.suffix) ? file : try remote.newest(in: file)
-            try remote.fetch(name, identity: identityFile, to: local.file)
-            printLine("fetched and decrypted \(name)")
-        }
-        try local.replaceData(using: workDirectory)
+        let plan: Plan = try await fetched(into: workDirectory).plan(in: workDirectory)
+        try replaceData(plan, using: workDirectory)
+        try printStanding(plan)
         let isStarted = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
         if !isStarted { printLine("Start the master as root:\n  \(machine.manualStartCommand(.master))") }
         printLine("When it is ready, 'tern init' prints the commands for the other masters: add --replace to them.")
-        if identityFile != nil { printLine("If this cluster replaces the lost one for good: tern offsite resume") }
+        if identityFile != nil, !plan.isCopy {
+            printLine("If this cluster replaces the lost one for good: tern offsite resume")
+        }
+    }
+
+    /// Rehearses the restore on a new machine: it uses the backup's settings, and none of this machine's directories.
+    private func runRehearsal() async throws {
+        // /tmp is often a tmpfs, and too small for a store.
+        var template: [CChar] = Array("/var/tmp/tern-rehearsal-XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/var/tmp") }
+        let folder: String = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        defer { do { try Files.removeTree(folder) } catch { printError("\(error)") } }
+        let local: RestoreCommand = try fetched(into: folder)
+        try printRehearsal(try await local.plan(in: folder), in: folder)
+    }
+
+    /// This command for a local file. An offsite backup is downloaded and decrypted first.
+    private func fetched(into workDirectory: String) throws -> RestoreCommand {
+        guard let identityFile else { return self }
+        var local: RestoreCommand = self
+        local.backup = "\(workDirectory)/backup.tar.gz"
+        let remote: OffsiteRemote = try OffsiteRemote(configuration: rcloneConfig, scratch: workDirectory)
+        let name: String = file.hasSuffix(OffsiteName.suffix) ? file : try remote.newest(in: file)
+        try remote.fetch(name, identity: identityFile, to: local.file)
+        printLine("fetched and decrypted \(name)")
+        return local
     }
 
     private func cleanUp(_ workDirectory: String, _ lockDescriptor: Int32) {
@@ -90,7 +127,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Unpacks the backup in `workDirectory`. Only a backup of kubeadm gives its settings here.
-    private func unpack(in workDirectory: String) throws -> (contents: SnapshotContents, settings: ServiceFlags?) {
+    func unpack(in workDirectory: String) throws -> (contents: SnapshotContents, settings: ServiceFlags?) {
         let target: SnapshotTarget = try SnapshotTarget(at: at, revision: revision)
         if let kubeadmPki {
             let backup: KubeadmBackup = try KubeadmBackup(
@@ -108,21 +145,36 @@ struct RestoreCommand: AsyncParsableCommand {
         return (try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)", target: target), nil)
     }
 
-    /// Unpacks the backup in `workDirectory`, then puts it in the place of the data.
-    private func replaceData(using workDirectory: String) throws {
-        let (contents, saved): (SnapshotContents, ServiceFlags?) = try unpack(in: workDirectory)
-        _ = try ClusterIdentity(existing: "\(workDirectory)/pki")
-        let settings = try self.settings(ofKubeadm: saved)
-        try write(contents, settings, to: "\(workDirectory)/store")
+    /// Puts the planned store and the backup's identity in the place of this machine's.
+    private func replaceData(_ plan: Plan, using workDirectory: String) throws {
+        try write(plan, to: "\(workDirectory)/store")
+        try plan.files?.install()
+        try renewKubeconfigs(plan, restoredIdentity: "\(workDirectory)/pki")
         for (path, restored) in [(store, "\(workDirectory)/store"), (identity, "\(workDirectory)/pki")] {
             if let movedPath = try MachineServices.moveAside(path, "restore") {
                 printLine("\(path) is now \(movedPath)")
             }
             try Files.rename(restored, to: path)
         }
-        try machine.write(settings)
+        try machine.write(plan.settings)
         // `target` is the revision that `--at` or `--revision` selected, or else the newest one.
-        printLine("restored \(contents.records.count) keys of revision \(contents.target)")
+        printLine("restored \(plan.contents.records.count) keys of revision \(plan.contents.target)")
+    }
+
+    /// Replaces this machine's kubeconfigs if they could lead from a copy to its original, or are for another CA.
+    private func renewKubeconfigs(_ plan: Plan, restoredIdentity: String) throws {
+        let kubeconfig: String = "\(machine.configDir)/kubeconfig"
+        guard Files.exists(kubeconfig) else { return }
+        let hasOtherAuthority: Bool =
+            try Files.exists("\(identity)/ca.crt")
+            && Files.read("\(identity)/ca.crt") != Files.read("\(restoredIdentity)/ca.crt")
+        guard plan.isCopy || hasOtherAuthority else { return }
+        if let movedPath = try MachineServices.moveAside(kubeconfig, "restore") {
+            printLine("\(kubeconfig) is now \(movedPath)")
+        }
+        try Administrator.write(
+            try ClusterIdentity(existing: restoredIdentity), server: InstalledMaster(plan.settings).server,
+            kubeconfig: kubeconfig, overwrite: true)
     }
 
     /// Creates an empty directory for new data, removing the leftovers of an interrupted command. It is locked until
@@ -141,22 +193,19 @@ struct RestoreCommand: AsyncParsableCommand {
 
     /// Replaces the backup's address with this machine's, if this machine does not have the saved address.
     private func replaceAddress(_ settings: inout ServiceFlags) throws {
-        guard let saved = settings["--advertise-address"], try !MachineAddress.isLocal(saved) else { return }
+        guard !rehearse, let saved = settings["--advertise-address"], try !MachineAddress.isLocal(saved) else { return }
         let ownAddress = try MachineAddress.resolve(nil, family: IPAddress(saved)?.family ?? .v4)
         settings.moveMaster(to: ownAddress)
         printLine("This master's address is \(ownAddress): the backup's, \(saved), is not this machine's.")
-        printLine(
-            MasterAddressChange.workerUpdateInstructions(
-                "\(ownAddress.bracketed):\(settings["--secure-port"] ?? "6443")"))
     }
 
     /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.
-    private func settings(ofKubeadm: ServiceFlags?) throws -> ServiceFlags {
+    func settings(ofKubeadm: ServiceFlags?) throws -> ServiceFlags {
         var settings: ServiceFlags
         if let ofKubeadm {
             settings = ofKubeadm
             if advertiseAddress == nil { try replaceAddress(&settings) }
-        } else if let existing = try machine.settings(.master) {
+        } else if !rehearse, let existing = try machine.settings(.master) {
             settings = existing
         } else {
             let extracted = try Subprocess.attempt(["tar", "-xzOf", file, "./master.env"])
@@ -184,13 +233,13 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Writes the store of a new cluster, with a random cluster ID and this master as the only member.
-    private func write(_ contents: SnapshotContents, _ settings: ServiceFlags, to store: String) throws {
+    func write(_ plan: Plan, to store: String) throws {
+        let settings: ServiceFlags = plan.settings
         let token = settings["--initial-cluster-token"] ?? "tern"
         guard let me = InitialMember.parse(settings["--initial-cluster"] ?? "")?.first else {
             throw CommandFailure("the settings name no master")
         }
         let member = Member(id: me.id(token: token), name: me.name, host: me.host, port: me.port)
-        try contents.begin(after: Self.revisionBump).write(
-            to: store, members: [member], me: member.id, cluster: UInt64.random(in: 1 ... .max))
+        try plan.store.write(to: store, members: [member], me: member.id, cluster: UInt64.random(in: 1 ... .max))
     }
 }

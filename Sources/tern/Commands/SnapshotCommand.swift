@@ -1,5 +1,6 @@
 // `tern snapshot save|restore|inspect`: saves all data of a store to one file in the format of etcd's snapshots, from a
 // running member or a stopped data directory, and makes data directories of a new cluster from it.
+import API
 import ArgumentParser
 import Glibc
 import KVCore
@@ -8,6 +9,7 @@ import KVReplica
 import Master
 import NetPKI
 import Raft
+import Recovery
 import System
 
 struct SnapshotCommand: AsyncParsableCommand {
@@ -63,15 +65,17 @@ struct SnapshotCommand: AsyncParsableCommand {
             // The users whose password hash is etcd's, and who therefore need a new password.
             let lockedUsers = try contents.adoptUsers(rootPassword: try rootPassword())
             // `contents.target` is the revision that `--at` or `--revision` selected, or else the newest one.
-            let cluster = try newCluster.cluster(of: contents.digest, contents.target)
-            // The new cluster's initial data, with the revision raised by `--bump-revision`.
-            let store = contents.begin(after: newCluster.bumpRevision)
+            let bump: Int64 = try newCluster.bump(for: contents)
+            let cluster = try newCluster.cluster(of: contents.digest, contents.target, bump: bump)
+            var store = contents.begin(after: bump)
+            let fencingNotes: [String] = store.awaitFencingReports()
             try store.write(
                 to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.id,
                 witness: cluster.witness)
             printLine(
                 "restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
             printLine("cluster \(String(cluster.id, radix: 16)), member \(newCluster.name) in \(dataDir)")
+            for line in fencingNotes + newCluster.notes { printLine(line) }
             if store.auth != nil { printLine("restored \(contents.auth.summary)") }
             if !lockedUsers.isEmpty {
                 let userNames = lockedUsers.map(\.text).joined(separator: ", ")
@@ -152,7 +156,46 @@ struct NewClusterArguments: ParsableArguments {
     var initialWitness: String?
     @Option(help: "The token that the members will be started with ('tern' for masters).")
     var initialClusterToken = "etcd-cluster"
-    @Option(help: "Amount by which to increase the revision.") var bumpRevision: Int64 = 1_000_000_000
+    @Option(
+        help: """
+            The time of this restore, the same for every member: 2026-01-31T13:00:00Z, or seconds since 1970. It puts \
+            the revision above those of earlier restores. [default: now for one member, else the snapshot's time]
+            """) var generation: String?
+    @Option(help: "Instead of --generation: the amount by which to increase the revision.") var bumpRevision: Int64?
+
+    /// Clocks of the members' machines may differ by so much.
+    private static let generationAheadMillisecondsMax: Int64 = 60_000
+    private var isAlone: Bool { initialCluster?.contains(",") != true }
+
+    /// Lines for the operator.
+    var notes: [String] {
+        guard !isAlone, generation == nil, bumpRevision == nil else { return [] }
+        return [
+            "note: if this cluster was restored before, it may repeat revisions, and clients would miss changes. Then "
+                + "restore every member with the same --generation, which is the present time"
+        ]
+    }
+
+    /// The amount by which the revision rises. Several members get the same one from the same file and flags.
+    func bump(for contents: SnapshotContents) throws -> Int64 {
+        switch (generation, bumpRevision) {
+        case (nil, nil):
+            return isAlone
+                ? Generation.bumpNow(from: contents.revision)
+                : Generation.bump(from: contents.revision, restoring: contents.target, times: contents.times)
+        case (nil, let bump?):
+            guard bump >= 0, bump <= 1 << 52 else { throw ValidationError("--bump-revision is out of range") }
+            return bump
+        case (let text?, nil):
+            let latest: Int64 = Int64(Timestamp.nowSeconds() * 1000) + Self.generationAheadMillisecondsMax
+            guard let time = UnixTime.milliseconds(text), time <= latest,
+                time >= contents.times.last?.unixMilliseconds ?? 0,
+                let bump = Generation.bump(from: contents.revision, atUnixMilliseconds: time)
+            else { throw ValidationError("--generation must be a time between the snapshot and now, not \(text)") }
+            return bump
+        default: throw ValidationError("--generation and --bump-revision exclude each other")
+        }
+    }
 
     struct Cluster {
         var members: [Member]
@@ -162,10 +205,7 @@ struct NewClusterArguments: ParsableArguments {
     }
 
     /// The members and the cluster's ID. All members that are restored from the same data get the same ID.
-    func cluster(of digest: [UInt8], _ revision: Revision) throws -> Cluster {
-        guard bumpRevision >= 0, bumpRevision <= 1 << 52 else {
-            throw ValidationError("--bump-revision is out of range")
-        }
+    func cluster(of digest: [UInt8], _ revision: Revision, bump: Int64) throws -> Cluster {
         let text = initialCluster ?? "\(name)=http://localhost:2380"
         guard let parsed = InitialMember.parse(text) else {
             throw ValidationError("--initial-cluster is malformed: \(text)")
@@ -181,7 +221,7 @@ struct NewClusterArguments: ParsableArguments {
             throw ValidationError("--initial-cluster does not name the witness \(initialWitness ?? "")")
         }
         var hashInput = [
-            initialClusterToken, digest.map(String.init).joined(separator: ","), "\(revision)", "\(bumpRevision)"
+            initialClusterToken, digest.map(String.init).joined(separator: ","), "\(revision)", "\(bump)"
         ]
         let addresses = parsed.map { "\($0.name)=\($0.host):\($0.port)" }.sorted()
         hashInput += addresses

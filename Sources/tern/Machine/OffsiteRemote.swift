@@ -46,8 +46,20 @@ struct OffsiteRemote {
         let encrypted: String = "\(scratch)/fetched"
         try rclone(["copyto"], path, encrypted)
         guard Files.exists(encrypted) else { throw CommandFailure("\(path) does not exist") }
-        try run(["age", "--decrypt", "--identity", identity, "--output", file, encrypted])
+        try run(["age", "--decrypt", "--identity", try withoutBlanks(identity), "--output", file, encrypted])
         try Files.remove(encrypted)
+    }
+
+    /// age refuses blanks around a key, which a pasted one often has. Returns the path of a file without them.
+    private func withoutBlanks(_ identity: String) throws -> String {
+        guard Files.status(identity)?.hasFileType(S_IFREG) == true else { return identity }
+        let text: String = try Files.text(identity)
+        let lines: [Substring] = text.split(whereSeparator: \.isNewline)
+        let keys: [Substring] = lines.map { $0.filter { !$0.isWhitespace }[...] }.filter { $0.hasPrefix("AGE-") }
+        guard !keys.isEmpty, lines.contains(where: { $0.first?.isWhitespace == true || $0.last?.isWhitespace == true })
+        else { return identity }
+        try Files.write(keys.joined(separator: "\n") + "\n", to: "\(scratch)/identity", mode: 0o600)
+        return "\(scratch)/identity"
     }
 
     /// The upload gets its name only after `check` has accepted what came back. The operator's private key is not

@@ -1,0 +1,122 @@
+// Reads and changes the API objects of a store that no master has served yet, so that the changes hold from its first
+// request. They depend only on the input, because members that are restored separately must get equal states. No I/O.
+import API
+import Fencing
+import KVCore
+import Objects
+import Operations
+
+package struct UnreadableObject: Error, CustomStringConvertible {
+    package let description: String
+}
+
+package struct RestoredObjects {
+    private static let namesKey: Key = StoreKey.object(
+        .configMaps, namespace: "kube-system", name: ControlPlaneNames.object)
+
+    package private(set) var records: OrderedTree
+    /// The first revision of the new store, which changed objects get.
+    private let revision: Revision
+    private let keys: KeyRing?
+
+    /// Without `keys`, encrypted objects cannot be read.
+    package init(_ records: OrderedTree, revision: Revision, keys: KeyRing?) {
+        (self.records, self.revision, self.keys) = (records, revision, keys)
+    }
+
+    /// Labels each fencing node as unreported, and returns their names. Their Leases go, because the witnesses and the
+    /// fenced pods in them are outdated, and because a worker with a new Lease looks up each fenced pod again.
+    package mutating func awaitFencingReports() throws -> [String] {
+        var names: [String] = []
+        for record in all(StoreKey.prefix(.nodes)) {
+            var node: JSON = try object(record, "v1", "Node")
+            let leaseKey: Key = StoreKey.object(.leases, namespace: "kube-node-lease", name: node.name)
+            let lease: JSON? = try records.get(leaseKey).map { try object($0, "coordination.k8s.io/v1", "Lease") }
+            guard node.labels[FenceTerms.label] == "true" || lease?[note: .witnesses] != nil else { continue }
+            node["metadata", "labels", FenceReport.label] = "true"
+            try replace(record, with: node)
+            _ = records.remove(leaseKey)
+            names.append(node.name)
+        }
+        return names
+    }
+
+    /// The names by which clients reached the cluster.
+    package func names() throws -> ControlPlaneNames {
+        try records.get(Self.namesKey).map { ControlPlaneNames(try object($0, "v1", "ConfigMap")) }
+            ?? ControlPlaneNames()
+    }
+
+    package func offsiteFolder() throws -> String {
+        try tree(OffsiteSettings.key).map(OffsiteSettings.init)?.remote ?? ""
+    }
+
+    /// Not nil if the store is that of a copy.
+    package func original() throws -> OriginalCluster? { try tree(OriginalCluster.key).map { OriginalCluster($0) } }
+
+    /// Takes away the names that lead to `original`. A copy of a copy keeps its record of the first original.
+    package mutating func becomeCopy(of original: OriginalCluster) throws {
+        if let record = records.get(Self.namesKey) {
+            var configMap: JSON = try object(record, "v1", "ConfigMap")
+            var names: ControlPlaneNames = ControlPlaneNames(configMap)
+            try names.use(sharedAddress: "", port: "")
+            try names.use(endpoint: "")
+            configMap["data"] = names.configMap["data"]
+            try replace(record, with: configMap)
+        }
+        guard try self.original() == nil else { return }
+        records.put(
+            KeyValue(
+                key: Key(OriginalCluster.key), value: original.tree.serialized(), createRevision: revision,
+                modRevision: revision, version: 1))
+    }
+
+    /// Decrypts and decodes every object. Returns the number of objects by resource, and why some cannot be read.
+    package func inventory() -> (counts: [String: Int], problems: [String]) {
+        var result: (counts: [String: Int], problems: [String]) = ([:], [])
+        for record in all("/registry/") {
+            // The parts of a key: registry, group, plural, and the namespace and name.
+            let parts: [Substring] = record.key.text.split(byte: "/")
+            guard parts.count >= 4, parts[1] != "allocations" else { continue }
+            do {
+                _ = try object(record, "v1", "Object")
+                result.counts[parts[1] == "core" ? "\(parts[2])" : "\(parts[2]).\(parts[1])", default: 0] += 1
+            } catch { result.problems.append("\(error)") }
+        }
+        return result
+    }
+
+    private func all(_ prefix: String) -> [KeyValue] {
+        var found: [KeyValue] = []
+        records.forEach(.prefix(Key(prefix))) { record in
+            found.append(record)
+            return true
+        }
+        return found
+    }
+
+    private func tree(_ key: String) throws -> JSON? { try records.get(Key(key)).map { try JSON.parse($0.value) } }
+
+    private func object(_ record: KeyValue, _ apiVersion: String, _ kind: String) throws -> JSON {
+        var value: [UInt8] = record.value
+        if record.isEncrypted {
+            guard let keys else { throw UnreadableObject(description: "\(record.key.text) is encrypted") }
+            do { value = try keys.open(value, at: record.key) } catch {
+                throw UnreadableObject(description: "\(record.key.text) cannot be decrypted: \(error)")
+            }
+        }
+        let stored: StoredObject? = StoredObject(value, revision: record.modRevision)
+        guard let tree = stored?.tree(GroupVersionKind(apiVersion: apiVersion, kind: kind)) else {
+            throw UnreadableObject(description: "\(record.key.text) is no object")
+        }
+        return tree
+    }
+
+    private mutating func replace(_ old: KeyValue, with object: JSON) throws {
+        var record: KeyValue = old
+        record.value = StoredObject.encode(object)
+        if old.isEncrypted, let keys { record.value = try keys.sealed(record.value, at: old.key) }
+        (record.modRevision, record.version) = (revision, old.version + 1)
+        records.put(record)
+    }
+}
