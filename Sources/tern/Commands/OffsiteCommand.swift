@@ -121,6 +121,7 @@ struct OffsiteMaster: ParsableArguments {
 
     /// Stores the settings for this cluster, if they pass the trials of the masters' services and a backup works.
     func adopt(_ given: OffsiteSettings) async throws {
+        try await requireNoOriginal(using: given.remote)
         var settings: OffsiteSettings = given
         settings.cluster = try await read(OffsiteSettings.key).cluster
         try await requireTrials(settings)
