@@ -45,6 +45,14 @@ package enum MemoryRoom {
         return (rooms + (available.map { [$0 &* 1024] } ?? [])).min()
     }
 
+    /// The most memory that the process may have: the least of the machine's and of its cgroups' limits.
+    package static func capacity(groups: [String], read: (String) -> String?) -> Int64? {
+        let total: Int64? = read("/proc/meminfo").flatMap { figure("MemTotal:", in: $0) }
+        let version: Version = groups.first == first.mount ? first : second
+        let limits: [Int64] = groups.compactMap { read("\($0)/\(version.limit)").flatMap(number) }
+        return (limits.filter { $0 < limitMax } + (total.map { [$0 &* 1024] } ?? [])).min()
+    }
+
     private static func number(_ text: String) -> Int64? { Int64(text.prefix { $0.isNumber }) }
 
     /// The number on the line that begins with the word `name`. It reads no further, because this runs all the time.

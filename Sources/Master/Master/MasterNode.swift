@@ -183,7 +183,8 @@ package final class MasterNode: Sendable {
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
-        service.health.start(metrics: metrics) { [service] in service.status() }
+        service.health.start(
+            metrics: metrics, status: { [service] in service.status() }, onChange: { [history] in history.observe($0) })
         // A joining master starts as a learner. This publishes its name and promotes it to a voter.
         if replica.configuration.joins { Task { [replica] in await replica.completeJoin(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
@@ -287,6 +288,7 @@ package final class MasterNode: Sendable {
             heartbeatMilliseconds: configuration.heartbeatMilliseconds,
             electionMilliseconds: configuration.electionMilliseconds)
         result.cut = configuration.machine.cut
+        result.stateBytesMax = HealthWatch.ownQuotaBytes(chosen: configuration.quotaBytes)
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues

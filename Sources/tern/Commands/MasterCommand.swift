@@ -127,6 +127,12 @@ struct MasterCommand: AsyncParsableCommand {
     var heartbeatInterval: Int?
     @Option(help: "Milliseconds without a heartbeat before an election; the same on every master. [default: 150]")
     var electionTimeout: Int?
+    @Option(
+        help: """
+            Refuse all writes but deletions when the objects exceed this many bytes; the smallest value of all masters \
+            counts. [default: a quarter of the memory beyond 64 MiB, from 16 MiB to 2 GiB]
+            """)
+    var quotaBackendBytes: Int64?
     @Option(help: "An AdmissionConfiguration as kube-apiserver reads it, for Pod Security and EventRateLimit.")
     var admissionControlConfigFile: String?
     @Option(help: "none, or static: load balancers get addresses from --load-balancer-addresses.")
@@ -169,6 +175,9 @@ struct MasterCommand: AsyncParsableCommand {
         }
         guard cloudProvider != .static || !loadBalancerAddresses.isEmpty else {
             throw ValidationError("--cloud-provider static needs --load-balancer-addresses")
+        }
+        guard quotaBackendBytes ?? .max >= 1 << 20 else {
+            throw ValidationError("--quota-backend-bytes must be at least 1048576")
         }
         _ = try network()
         guard ["new", "existing"].contains(initialClusterState) else {
@@ -268,6 +277,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.notReadyTolerationSeconds = defaultNotReadyTolerationSeconds
         configuration.unreachableTolerationSeconds = defaultUnreachableTolerationSeconds
         (configuration.heartbeatMilliseconds, configuration.electionMilliseconds) = (heartbeatInterval, electionTimeout)
+        configuration.quotaBytes = quotaBackendBytes
         configuration.podSecurity = try podSecurity()
         configuration.tracing = try tracing.settings()
         configuration.serviceAccounts = try serviceAccounts.settings()

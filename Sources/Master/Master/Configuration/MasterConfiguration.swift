@@ -105,6 +105,8 @@ package struct MasterConfiguration: Sendable {
     /// The store's timings in milliseconds; nil for the defaults.
     package var heartbeatMilliseconds: Int?
     package var electionMilliseconds: Int?
+    /// The size of the objects above which the store refuses to grow; nil derives it from the memory.
+    package var quotaBytes: Int64?
     /// Defaults and exemptions of Pod Security.
     package var podSecurity = PodSecurityConfiguration()
     /// Authentication, audit, priority and fairness.

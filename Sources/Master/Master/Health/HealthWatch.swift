@@ -38,7 +38,8 @@ final class HealthWatch: Sendable {
         /// When this master's copy of the state was last known to be current.
         var currentAt: Duration = HealthWatch.now.steady
         var announced: Verdict = Verdict(findings: [])
-        let cgroups: [String] = MemoryRoom.groups(HealthWatch.kernelFile("/proc/self/cgroup") ?? "")
+        var quota: StoreQuota
+        let onChange: @Sendable (Verdict) -> Void
     }
 
     private let replica: Replica
@@ -47,22 +48,30 @@ final class HealthWatch: Sendable {
     private let isInSafeMode: Bool
     private let authorityEnd: Double?
     private let logger: Logger
-    private let onChange: @Sendable (Verdict) -> Void
+    private let cgroups: [String] = MemoryRoom.groups(HealthWatch.kernelFile("/proc/self/cgroup") ?? "")
+    private let quota: StoreQuota
     private let createdAt: Double = Timestamp.nowSeconds()
     private let state: Mutex<State> = Mutex(State())
     private let task: RestartableTask = RestartableTask()
 
-    /// `onChange` is called after a round in which a finding began, ended, or was accepted or taken back.
     init(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica, _ peers: MasterPeers,
-        _ logger: Logger, onChange: @escaping @Sendable (Verdict) -> Void = { _ in }
+        _ logger: Logger
     ) throws {
-        (self.replica, self.peers, self.logger, self.onChange) = (replica, peers, logger, onChange)
+        (self.replica, self.peers, self.logger) = (replica, peers, logger)
+        quota = StoreQuota(chosenBytes: Int64(replica.configuration.stateBytesMax), memoryBytes: nil)
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
         isInSafeMode = configuration.isInSafeMode
         authorityEnd = try [identity.clusterCA, identity.storeCA, identity.frontProxyCA].map {
             Double(try ClientCertificate(pem: $0.ownPEM).notAfter)
         }.min()
+    }
+
+    /// The size of the state that this master could hold, unless the operator has chosen one.
+    static func ownQuotaBytes(chosen: Int64?) -> Int {
+        let groups: [String] = MemoryRoom.groups(kernelFile("/proc/self/cgroup") ?? "")
+        let memory: Int64? = MemoryRoom.capacity(groups: groups, read: kernelFile)
+        return Int(StoreQuota(chosenBytes: chosen, memoryBytes: memory).ownBytes)
     }
 
     private static var now: HealthTime {
@@ -124,11 +133,15 @@ final class HealthWatch: Sendable {
 
     // MARK: Rounds
 
-    /// `status` returns this master's own answer to `/tern/status`.
-    func start(metrics: MetricsRegistry, status: @escaping @Sendable () -> JSON) {
+    /// `status` returns this master's own answer to `/tern/status`. `onChange` is called after a round in which a
+    /// finding began, ended, or was accepted or taken back.
+    func start(
+        metrics: MetricsRegistry, status: @escaping @Sendable () -> JSON,
+        onChange: @escaping @Sendable (Verdict) -> Void
+    ) {
         export(to: metrics)
         task.begin { [self] in
-            var memory = Memory()
+            var memory = Memory(quota: quota, onChange: onChange)
             while !Task.isCancelled {
                 let pause: Duration = await round(&memory, status)
                 do { try await Task.sleep(for: pause) } catch { return }
@@ -149,8 +162,9 @@ final class HealthWatch: Sendable {
         let status: ReplicaStatus = replica.status
         let members: [ReplicaMember] = status.members.filter { !$0.isWitness }.sorted { $0.name < $1.name }
         let unreached: [String] = members.filter { $0.id != status.id && answers[$0.name] == nil }.map(\.name)
-        let room: Int64? = MemoryRoom.bytes(groups: memory.cgroups, read: Self.kernelFile)
+        let room: Int64? = MemoryRoom.bytes(groups: cgroups, read: Self.kernelFile)
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
+        followQuota(of: members.filter { $0.id != status.id }, answers, &memory.quota)
         answers[status.name] = ownStatus()
         memory.nodes.update(from: replica.view())
         let now: HealthTime = Self.now
@@ -167,6 +181,18 @@ final class HealthWatch: Sendable {
         state.withLock { $0.judgement = judgement }
         announce(verdict, &memory)
         return judgement?.isWaiting == false && unreached.isEmpty ? Self.quietPause : Self.alertPause
+    }
+
+    /// Gives the store the smallest quota of all masters.
+    private func followQuota(of others: [ReplicaMember], _ answers: [String: JSON], _ quota: inout StoreQuota) {
+        let before: Int64 = quota.bytes
+        let told: [(String, Int64?)] = others.map { member in
+            (member.name, answers[member.name]?[MasterVitals.field].map { MasterVitals($0).quotaBytes })
+        }
+        quota.hear(Dictionary(told) { first, _ in first })
+        guard quota.bytes != before else { return }
+        replica.limitState(toBytes: Int(quota.bytes))
+        logger.notice("the store's quota follows the smallest master", metadata: ["bytes": "\(quota.bytes)"])
     }
 
     /// A member that was added and has not started yet has no name.
@@ -192,7 +218,7 @@ final class HealthWatch: Sendable {
             logger.log(level: finding.isAccepted ? .info : .warning, "a finding begins", metadata: metadata)
         }
         for finding in ended { logger.info("a finding ends", metadata: Self.metadata(finding, verdict)) }
-        if !began.isEmpty || !ended.isEmpty || !isSame { onChange(verdict) }
+        if !began.isEmpty || !ended.isEmpty || !isSame { memory.onChange(verdict) }
     }
 
     private static func metadata(_ finding: HealthFinding, _ verdict: Verdict) -> Logger.Metadata {
