@@ -73,4 +73,44 @@ struct SPDYTests {
             #expect(session.open([]) == nil)
         }
     }
+
+    /// Holds a stream whose callbacks hold it in turn, as the bridges of exec and port-forward do.
+    private final class StreamOwner: Sendable {
+        private let stream: SPDYStream
+        private let releases: Counter
+
+        init(_ stream: SPDYStream, _ releases: Counter) {
+            (self.stream, self.releases) = (stream, releases)
+            stream.onReceive { _ in self.stream.finishSending() }
+            stream.onEnd { self.stream.finishSending() }
+        }
+
+        deinit { releases.increment() }
+    }
+
+    @Test func `a stream that has ended or was reset frees its owner`() async throws {
+        try await withServer(service: { _, response in
+            response.upgradeToRaw(status: 101, headers: [("connection", "Upgrade"), ("upgrade", "SPDY/3.1")]) { raw in
+                raw.onInputClosed { raw.close() }
+                raw.onReceive { _ in }
+            }
+        }) { port in
+            let client = HTTPClient(configuration: HTTPClientConfiguration(), group: testGroup)
+            var request = HTTPClientRequest(
+                method: "POST", endpoint: HTTPEndpoint(host: "127.0.0.1", port: port, isSecure: false), target: "/")
+            request.headers = [("connection", "Upgrade"), ("upgrade", "SPDY/3.1")]
+            let raw = try #require(try await client.upgrade(request).connection)
+            let session = try #require(await SPDYSession.start(on: raw))
+            let streams: [SPDYStream] = (0..<3).compactMap { _ in session.open([("streamtype", "stdout")]) }
+            try #require(streams.count == 3)
+            let releases = Counter()
+            for stream in streams[..<2] { _ = StreamOwner(stream, releases) }
+            streams[0].reset()
+            try await eventually("the reset frees its owner") { releases.value == 1 }
+            session.close()
+            try await eventually("the session's end frees its owner") { releases.value == 2 }
+            _ = StreamOwner(streams[2], releases)
+            try await eventually("an owner that comes after the end is freed") { releases.value == 3 }
+        }
+    }
 }

@@ -68,7 +68,11 @@ package final class RawConnection: Sendable {
     /// Receives the bytes. Reading starts with this call.
     package func onReceive(_ callback: @escaping @Sendable (ByteBuffer) -> Void) {
         state.withLock { $0.receive = callback }
-        runOnEventLoop { self.deliver() }
+        runOnEventLoop {
+            self.deliver()
+            // `closed` has run already, and the callback may hold the connection.
+            self.state.withLock { if $0.isClosed { $0.receive = nil } }
+        }
     }
 
     /// Calls `callback` once when the peer half-closed (also before `onClose` when it closed altogether).

@@ -53,7 +53,10 @@ package final class SPDYStream: Sendable {
 
     /// Aborts the stream and frees its place in the session. It does not trigger `onEnd`.
     package func reset() {
-        state.withLock { $0.isReset = true }
+        state.withLock { state in
+            state.isReset = true
+            (state.receive, state.endCallbacks) = (nil, [])
+        }
         session.write(.reset(stream: id, status: ResetStatus.cancel))
         session.removeStream(id)
     }
@@ -98,7 +101,8 @@ package final class SPDYStream: Sendable {
         }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
             guard state.isInputClosed, state.undelivered.isEmpty else { return [] }
-            defer { state.endCallbacks = [] }
+            // No callback outlives the input: it usually holds the stream's owner, which holds the stream.
+            defer { (state.receive, state.endCallbacks) = (nil, []) }
             return state.endCallbacks
         }
         for callback in callbacks { callback() }

@@ -74,6 +74,8 @@ package final class WebSocketConnection: Sendable {
     package func onMessage(_ callback: @escaping @Sendable (ByteBuffer, _ isText: Bool) -> Void) {
         state.withLock { $0.messageHandler = callback }
         raw.onReceive { [weak self] bytes in self?.received(bytes) }
+        // The callback may hold this connection, so it is dropped also if the connection has closed before this call.
+        raw.onClose { self.state.withLock { $0.messageHandler = nil } }
     }
 
     /// Calls `callback` exactly once with the code of the side that closed first, or 1006 if the connection was lost.
