@@ -23,7 +23,7 @@ struct KillCommand: ParsableCommand {
         commandName: "kill",
         abstract: "Kill every process of a host with SIGKILL; `tern start` brings it back with its data.")
     @OptionGroup var host: HostArgument
-    @Flag(help: "Disconnect its network first, so that its peers see silence instead of closed connections.")
+    @Flag(help: "As in a power cut: its peers see silence, and it loses its rules, devices and connections.")
     var power = false
 
     func run() throws {
@@ -32,6 +32,7 @@ struct KillCommand: ParsableCommand {
         // `Switch` is the bridge that connects the hosts. This sets the host's link to it down.
         if power { try Switch(layout: process.layout).setPort(process.host, up: false) }
         process.kill()
+        if power { try HostKernelState(layout: process.layout, host: process.host).erase() }
     }
 }
 
