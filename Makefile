@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
+.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench soak fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -131,6 +131,10 @@ chaos-check: ## plant known mistakes in a copy of the quick build: chaos must fi
 	install -D -t .build/planted .build/debug/tern .build/debug/chaos
 	sh scripts/compile.sh .build/make.log quick --product tern
 	sh chaos/check.sh
+
+soak: ## repeat each sort of churn and fail if memory, descriptors, threads, metrics or disk grow, 20 minutes; needs root: MINUTES=n CHURNS="exec pods ..."
+	$(call quietly,--product tern)
+	python3 bench/soak.py .build/release/tern $(addprefix --minutes ,$(MINUTES)) $(if $(CHURNS),--churns $(CHURNS))
 
 bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, scale, objects or overload, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)

@@ -1,0 +1,308 @@
+#!/usr/bin/python3
+"""Repeats each sort of churn on a development cluster of its own, and fails if something grows. Needs root.
+
+A churn runs in rounds, with new names each time, and removes what it made. After the warm-up, each round ends with a
+sample of every master and worker. The growth is the median slope between all pairs of samples, times their span, so
+that a single swing does not count.
+"""
+import argparse
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+Object = dict[str, Any]
+# By host and measure.
+Sample = dict[tuple[str, str], float]
+
+HOSTS: list[str] = ["m1", "m2", "m3", "w1", "w2"]
+WARM_UP_ROUNDS: int = 2
+ROUNDS_MIN: int = 6
+# The growth that passes, on a master and on a worker. A master keeps Events and the store's history for a while, and a
+# worker fills containerd's log and its rotated copy.
+ALLOWANCES: dict[str, tuple[int, int]] = {
+    "memory kB": (16_000, 4_000),
+    "descriptors": (12, 12),
+    "threads": (6, 6),
+    "metric series": (200, 100),
+    "disk kB": (128_000, 10_000),
+}
+
+
+class Cluster:
+    def __init__(self, folder: Path, program: str) -> None:
+        self.folder, self.program = folder, program
+        self.numbers: Iterator[int] = itertools.count()
+        self.environment: dict[str, str] = {**os.environ, "KUBECONFIG": str(folder / ".tern/kubeconfig")}
+
+    def run(self, *command: str, text: str = "") -> str:
+        done = subprocess.run(
+            command, cwd=self.folder, env=self.environment, input=text, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise SystemExit(f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
+        return done.stdout
+
+    def up(self) -> None:
+        self.run(self.program, "up", "--timeout", "5m")
+        self.environment["PATH"] = self.run("sh", "-c", '. .tern/env; printf %s "$PATH"')
+
+    def kubectl(self, *arguments: str, objects: list[Object] | None = None) -> str:
+        if objects is None:
+            return self.run("kubectl", *arguments)
+        items = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        return self.run("kubectl", *arguments, "-f", "-", text=items)
+
+    @contextlib.contextmanager
+    def stream(self, *arguments: str) -> Iterator[str]:
+        """Gives the first line of a kubectl that does not end, and kills it afterwards."""
+        command = ["kubectl", *arguments]
+        with subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True) as child:
+            try:
+                line = child.stdout.readline() if child.stdout else ""
+                if not line:
+                    raise SystemExit(f"kubectl {' '.join(arguments)} has ended without output")
+                yield line
+            finally:
+                child.kill()
+
+    def names(self, count: int) -> list[str]:
+        return [f"soak{next(self.numbers)}" for _ in range(count)]
+
+    def come_and_go(self, objects: list[Object], condition: str = "") -> None:
+        self.kubectl("create", "--validate=false", objects=objects)
+        if condition:
+            self.kubectl("wait", f"--for=condition={condition}", "--timeout=5m", objects=objects[:1])
+        self.kubectl("delete", "--cascade=foreground", "--timeout=5m", objects=objects)
+
+    def processes(self) -> dict[str, Path]:
+        """The folder in /proc of each host's master or worker."""
+        found: dict[str, Path] = {}
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                words = (process / "cmdline").read_bytes().decode(errors="replace").split("\0")
+                for host in HOSTS:
+                    if words[1:2] in (["master"], ["worker"]) and str(self.folder / ".tern" / host) in words:
+                        found[host] = process
+        if len(found) < len(HOSTS):
+            raise SystemExit(f"only these hosts run: {' '.join(sorted(found))}")
+        return found
+
+    def metrics(self, host: str, process: Path) -> str:
+        if host.startswith("m"):
+            return self.run(
+                "nsenter", f"--net={process}/ns/net", "kubectl", "--server=https://127.0.0.1:6443", "get",
+                "--raw=/metrics")
+        paths = ["metrics", "metrics/cadvisor", "metrics/probes"]
+        return "".join(self.kubectl("get", f"--raw=/api/v1/nodes/{host}/proxy/{path}") for path in paths)
+
+    def sample(self, processes: dict[str, Path]) -> Sample:
+        if self.processes() != processes:
+            raise SystemExit("a master or worker has restarted")
+        sample: Sample = {}
+        for host, process in processes.items():
+            status = dict(re.findall(r"^(\w+):\s+(\d+)", (process / "status").read_text(), re.MULTILINE))
+            sample[host, "memory kB"] = int(status["RssAnon"])
+            sample[host, "threads"] = int(status["Threads"])
+            sample[host, "descriptors"] = len(os.listdir(process / "fd"))
+            lines = self.metrics(host, process).splitlines()
+            sample[host, "metric series"] = sum(not line.startswith("#") for line in lines)
+            sample[host, "disk kB"] = disk_kilobytes(self.folder / ".tern" / host)
+        return sample
+
+
+def disk_kilobytes(top: Path) -> int:
+    blocks = 0
+    for folder, _, names in os.walk(top):
+        for name in [".", *names]:
+            with contextlib.suppress(FileNotFoundError):
+                blocks += os.lstat(os.path.join(folder, name)).st_blocks
+    return blocks // 2
+
+
+def make(version: str, kind: str, name: str, **fields: Any) -> Object:
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def job(name: str, suspend: bool, **container: Any) -> Object:
+    containers = [{"name": "c", "image": "tern.local/tools:1", "command": ["true"], **container}]
+    template = {"spec": {"restartPolicy": "Never", "containers": containers}}
+    return make("batch/v1", "Job", name, spec={"suspend": suspend, "template": template})
+
+
+def start_target(cluster: Cluster) -> None:
+    """Starts the pod and Service `web`. Its probes run all the time, beside every churn."""
+    container = {
+        "name": "c", "image": "tern.local/tools:1",
+        "command": ["sh", "-c", "echo started; echo ok > /www/index.html; exec httpd -f -p 8080 -h /www"],
+        "readinessProbe": {"httpGet": {"port": 8080}, "periodSeconds": 1, "timeoutSeconds": 30},
+        "livenessProbe": {"exec": {"command": ["true"]}, "periodSeconds": 2, "timeoutSeconds": 30},
+    }
+    pod = make("v1", "Pod", "web", spec={"containers": [container]})
+    pod["metadata"]["labels"] = {"app": "web"}
+    service = make("v1", "Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 8080}]})
+    cluster.kubectl("wait", "--for=create", "serviceaccount/default", "--timeout=5m")
+    cluster.kubectl("create", objects=[pod, service])
+    cluster.kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=5m")
+
+
+def repeat(count: int, *arguments: str) -> Callable[[Cluster], None]:
+    def churn(cluster: Cluster) -> None:
+        for _ in range(count):
+            cluster.kubectl(*arguments)
+    return churn
+
+
+def pods(cluster: Cluster) -> None:
+    data = {"a": "x" * 100_000}
+    for name in cluster.names(4):
+        sources = [{"configMapRef": {"name": name}}, {"secretRef": {"name": name}}]
+        objects = [make("v1", "ConfigMap", name, data=data), make("v1", "Secret", name, stringData=data)]
+        cluster.come_and_go([job(name, suspend=False, envFrom=sources), *objects], "Complete")
+
+
+def definitions(cluster: Cluster) -> None:
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    for name in cluster.names(3):
+        names = {"plural": f"{name}s", "kind": name.title()}
+        spec = {"group": "soak.example", "scope": "Cluster", "names": names, "versions": [version]}
+        objects = [make("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{name}s.soak.example", spec=spec)]
+        cluster.kubectl("create", objects=objects)
+        cluster.kubectl("wait", "--for=condition=Established", "--timeout=5m", objects=objects)
+        cluster.kubectl("get", f"--raw=/apis/soak.example/v1/{name}s")
+        cluster.kubectl("delete", objects=objects)
+
+
+def leaders(cluster: Cluster) -> None:
+    for _ in range(6):
+        cluster.run(cluster.program, "member", "transfer")
+
+
+def namespaces(cluster: Cluster) -> None:
+    cluster.come_and_go([make("v1", "Namespace", name) for name in cluster.names(20)])
+
+
+def jobs(cluster: Cluster) -> None:
+    cluster.come_and_go([job(name, suspend=True) for name in cluster.names(20)])
+
+
+def services(cluster: Cluster) -> None:
+    spec = {"selector": {"app": "web"}, "ports": [{"port": 8080}]}
+    cluster.come_and_go([make("v1", "Service", name, spec=spec) for name in cluster.names(20)])
+
+
+def tokens(cluster: Cluster) -> None:
+    for name in cluster.names(15):
+        cluster.kubectl("create", "token", "default", f"--audience={name}")
+
+
+def watches(cluster: Cluster) -> None:
+    for name in cluster.names(15):
+        with cluster.stream("get", f"--raw=/api/v1/pods?watch=1&labelSelector=app!={name}"):
+            pass
+
+
+def logs(cluster: Cluster) -> None:
+    for _ in range(15):
+        with cluster.stream("logs", "--follow", "web"):
+            pass
+
+
+def forwards(cluster: Cluster) -> None:
+    for _ in range(10):
+        with cluster.stream("port-forward", "--address=127.0.0.1", "web", ":8080") as line:
+            # The line reads "Forwarding from 127.0.0.1:PORT -> 8080".
+            with contextlib.closing(http.client.HTTPConnection(line.split()[2], timeout=60)) as connection:
+                connection.request("GET", "/")
+                connection.getresponse().read()
+
+
+# Each request asks the cluster's DNS and then goes through the Service. Each connection to the API passes the worker's
+# balancer, and each one to port 53 its DNS server.
+TRAFFIC: str = """set -e; for i in $(seq 40); do
+    wget -q -O /dev/null http://web:8080/; nc kubernetes 443 </dev/null; nc kube-dns.kube-system 53 </dev/null
+done"""
+
+CHURNS: dict[str, Callable[[Cluster], None]] = {
+    "exec": repeat(15, "exec", "web", "--", "true"),
+    "pods": pods,
+    "definitions": definitions,
+    "leaders": leaders,
+    "namespaces": namespaces,
+    "jobs": jobs,
+    "services": services,
+    "tokens": tokens,
+    "watches": watches,
+    "logs": logs,
+    "forwards": forwards,
+    "traffic": repeat(1, "exec", "web", "--", "sh", "-c", TRAFFIC),
+    "proxy": repeat(15, "get", "--raw=/api/v1/namespaces/default/pods/web:8080/proxy/"),
+}
+
+
+def growth(values: list[float]) -> float:
+    slopes = [(b - a) / (j - i) for (i, a), (j, b) in itertools.combinations(enumerate(values), 2)]
+    return statistics.median(slopes) * (len(values) - 1)
+
+
+def soak(cluster: Cluster, name: str, seconds: float) -> list[str]:
+    """Runs one churn, prints its row, and returns what has grown."""
+    processes = cluster.processes()
+    samples: list[Sample] = []
+    deadline = time.monotonic() + seconds
+    while len(samples) < WARM_UP_ROUNDS + ROUNDS_MIN or time.monotonic() < deadline:
+        CHURNS[name](cluster)
+        samples.append(cluster.sample(processes))
+    grown = {key: growth([sample[key] for sample in samples[WARM_UP_ROUNDS:]]) for key in samples[0]}
+    cells = [str(round(max(grown[host, measure] for host in HOSTS))) for measure in ALLOWANCES]
+    print(f"| {name} | {len(samples) - WARM_UP_ROUNDS} | {' | '.join(cells)} |", flush=True)
+    return [
+        f"{name}: {measure} of {host} grew by {amount:.0f}" for (host, measure), amount in grown.items()
+        if amount > ALLOWANCES[measure][0 if host.startswith("m") else 1]
+    ]
+
+
+def handle_signals(handler: Callable[..., None] | signal.Handlers) -> None:
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, handler)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("--churns", nargs="+", choices=list(CHURNS), default=list(CHURNS))
+    parser.add_argument(
+        "--minutes", type=float, default=20,
+        help=f"for all churns together; each makes at least {WARM_UP_ROUNDS + ROUNDS_MIN} rounds (default: 20)")
+    options = parser.parse_args()
+    if os.geteuid():
+        raise SystemExit("root is needed for the cluster's hosts: run this with sudo")
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    handle_signals(lambda *_: sys.exit(1))
+    with contextlib.ExitStack() as cleanup:
+        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tern-soak-"))).resolve()
+        cluster = Cluster(folder, os.path.abspath(options.program))
+        cleanup.callback(cluster.run, cluster.program, "down", "--remove")
+        cleanup.callback(handle_signals, signal.SIG_IGN)
+        cluster.up()
+        start_target(cluster)
+        print("The largest growth of any host, after the warm-up:\n")
+        print(f"| churn | rounds | {' | '.join(ALLOWANCES)} |\n{'|---' * (len(ALLOWANCES) + 2)}|", flush=True)
+        seconds = 60 * options.minutes / len(options.churns)
+        failures = [failure for name in options.churns for failure in soak(cluster, name, seconds)]
+    if failures:
+        raise SystemExit("\n".join(failures))
+
+
+if __name__ == "__main__":
+    main()
