@@ -66,6 +66,17 @@ struct KubeletStatsTests {
         #expect(text.contains("machine_memory_bytes{"))
     }
 
+    @Test func `a container that has ended keeps a series for its kills for memory`() {
+        var stats = sample()
+        stats.pods[0].containers = []
+        let series: String =
+            "container_oom_events_total{container=\"c\",id=\"\(stats.pods[0].cgroupPath)\",image=\"\",name=\"\","
+            + "namespace=\"default\",pod=\"web\"}"
+        #expect(ContainerMetrics.text(stats).contains(series + " 0 "))
+        stats.pods[0].memoryKills = ["c": 3]
+        #expect(ContainerMetrics.text(stats).contains(series + " 3 "))
+    }
+
     @Test func `every family is written once, with its type before its samples`() {
         for text in [ContainerMetrics.text(sample()), ResourceMetrics.text(sample())] {
             var seen: Set<Substring> = []

@@ -9,6 +9,7 @@ enum RuntimeErrorCode {
     static let alreadyExists = 6
     static let unimplemented = 12
     static let internalError = 13
+    static let unavailable = 14
 }
 
 /// An error from the runtime, or from the connection to it. `code` is the gRPC status code.
@@ -26,6 +27,8 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
         code == RuntimeErrorCode.notFound || (code == RuntimeErrorCode.unknown && message.contains("No such container"))
     }
     package var isDeadlineExceeded: Bool { code == RuntimeErrorCode.deadlineExceeded }
+    /// Whether the call timed out or found no connection.
+    package var isUnanswered: Bool { isDeadlineExceeded || code == RuntimeErrorCode.unavailable }
     var isUnimplemented: Bool { code == RuntimeErrorCode.unimplemented }
     package var description: String { message }
     /// The error as Kubernetes prints it in events.
@@ -98,6 +101,14 @@ package protocol ContainerRuntime: Sendable {
     /// The caller chooses `key`. A second call with the same key returns the existing snapshot.
     func viewImage(_ reference: String, key: String) async throws(RuntimeError) -> [SnapshotMount]
     func removeView(_ key: String) async throws(RuntimeError)
+    /// The same runtime for a caller that must not hang with it: a call without a prompt answer fails with
+    /// `DeadlineExceeded`.
+    func impatient() -> any ContainerRuntime
+}
+
+extension ContainerRuntime {
+    /// A runtime in this process answers at once.
+    package func impatient() -> any ContainerRuntime { self }
 }
 
 /// The streams that an exec or attach session uses.

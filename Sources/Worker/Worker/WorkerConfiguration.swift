@@ -62,9 +62,8 @@ package struct WorkerConfiguration: Sendable {
     var proxyHealthPort = 10256
     /// The port of kube-proxy's `/metrics` and `/proxyMode`, on 127.0.0.1.
     var proxyStatusPort = 10249
-    /// An HTTP proxy for image pulls. `egressProxyBypass` lists the hosts that bypass it.
-    package var egressProxy: String?
-    package var egressProxyBypass: String?
+    /// The HTTP proxy for image pulls.
+    package var pullProxy = PullProxy()
     /// The duration of the node's Lease.
     package var leaseSeconds: Int64 = 8
     /// The time between renewals of the Lease. With 2, each heartbeat is a renewal.

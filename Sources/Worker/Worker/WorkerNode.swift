@@ -123,8 +123,8 @@ package final class WorkerNode: Sendable {
         try announcer?.start()
         if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
-        let containerdPID = try containerd?.ensureRunning(logger)
-        let kubelet = try await makeKubelet()
+        try await containerd?.start()
+        let kubelet = try await makeKubelet(containerd)
         let healthServers = await startProxyHealth()
         let services = services
         let healthChecks = HealthCheckPorts(host: addresses.wildcardAddress, group: group, logger: logger) {
@@ -149,7 +149,7 @@ package final class WorkerNode: Sendable {
                 group.addTask { await self.tableWatch.run(self.repair) }
                 group.addTask { await self.firewallAgent.run() }
                 group.addTask { await self.nameServerWatch.run() }
-                if let containerd { group.addTask { await containerd.keepRunning(containerdPID, logger: self.logger) } }
+                if let containerd { group.addTask { await containerd.run() } }
                 // The first component that ends, or throws, stops all the others.
                 try await group.next()
                 group.cancelAll()
@@ -228,23 +228,19 @@ package final class WorkerNode: Sendable {
     }
 
     /// Returns the worker's own containerd, or nil if the operator has configured an external runtime.
-    private func makeOwnContainerd() -> Containerd? {
+    private func makeOwnContainerd() -> ContainerdKeeper? {
         guard configuration.runtimeEndpoint == nil else {
             // Link the CNI plugins into /opt/cni/bin anyway, because most runtimes search only there.
             _ = CNIPlugins().linkIntoOneDirectory(logger)
             return nil
         }
-        var environment = ["PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]
-        if let proxy = configuration.egressProxy {
-            for name in ["HTTP_PROXY", "HTTPS_PROXY"] { environment[name] = proxy }
-            environment["NO_PROXY"] = configuration.egressProxyBypass ?? ""
-        }
-        return Containerd(
+        let containerd = Containerd(
             dataDirectory: configuration.dataDirectory, logFile: "\(configuration.dataDirectory)/containerd.log",
-            environment: environment)
+            proxy: configuration.pullProxy)
+        return ContainerdKeeper(containerd, node: configuration.name, client: client, group: group, logger: logger)
     }
 
-    private func makeKubelet() async throws -> Kubelet {
+    private func makeKubelet(_ containerd: ContainerdKeeper?) async throws -> Kubelet {
         let endpoint = configuration.runtimeEndpoint ?? "unix://\(Containerd.socket)"
         let addresses = configuration.network
         var settings = KubeletConfiguration(
@@ -252,6 +248,7 @@ package final class WorkerNode: Sendable {
         settings.build = configuration.build
         settings.listenHost = addresses.wildcardAddress
         settings.runtimeEndpoint = endpoint
+        settings.runtimeProblem = { containerd?.problem }
         settings.networkFile = CNIConfigurationFile(logger: logger).path
         settings.clusterDNS = (configuration.podNameServers ?? addresses.dnsAddresses).map(\.description)
         settings.clusterDomain = configuration.clusterDomain

@@ -269,9 +269,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
         configuration.tunnelSources = sources.compactMap(\.self)
         configuration.announcesAddresses = announceLoadBalancers
-        // The development cluster sets these: the HTTP proxy for image pulls, and the targets that bypass it.
-        configuration.egressProxy = getenv("TERN_EGRESS_PROXY").map { String(cString: $0) }
-        configuration.egressProxyBypass = getenv("TERN_EGRESS_DIRECT").map { String(cString: $0) }
+        configuration.pullProxy = PullProxy(worker: { name in getenv(name).map { String(cString: $0) } })
         configuration.opensFirewall = openFirewall
     }
 

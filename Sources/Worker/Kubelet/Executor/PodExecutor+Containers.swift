@@ -83,7 +83,7 @@ extension PodExecutor {
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await supportsRecursiveReadOnly(spec.json, context.pod))
         // Use a separate thread, because a host volume may be on an unresponsive network file system.
-        var mounts = try await TimedFileOperation.run("mount", "the volumes of \(spec.name)") {
+        var mounts = try await TimedFileOperation.run("mount", "the volumes of \(spec.name)", scope: context.spec.uid) {
             try volumeMounts.mounts(spec.json, volumes: volumesByName, environment: environment)
         }
         try addManagedMounts(spec, attempt, context, &mounts)
@@ -137,7 +137,7 @@ extension PodExecutor {
         var contents: [EnvironmentFileName: String] = [:]
         for file in Environment.files(container) {
             guard let volume = volumesByName[file.volume], !volume.path.isEmpty else { continue }
-            contents[file] = try await TimedFileOperation.run("read", file.path) {
+            contents[file] = try await TimedFileOperation.run("read", file.path, scope: volume.path) {
                 try VolumeMounts.text(file.path, in: volume.path)
             }
         }

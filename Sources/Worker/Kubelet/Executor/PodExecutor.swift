@@ -177,6 +177,13 @@ package final class PodExecutor: Sendable {
         return room
     }
 
+    /// Polls the runtime, and lets the probes know if that takes long. Only one poll may run at a time.
+    func poll() async throws(RuntimeError) -> [String: ObservedPod] {
+        prober.stalls.pollStarted(now: Clock.steady())
+        defer { prober.stalls.pollEnded(now: Clock.steady()) }
+        return try await observer.poll()
+    }
+
     /// Performs one action and returns its outcome.
     package func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         let startTime = StepStartTime()

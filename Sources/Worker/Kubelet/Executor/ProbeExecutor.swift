@@ -45,6 +45,8 @@ package struct ProbeExecutor: Sendable {
     private let runtime: any ContainerRuntime
     private let http: HTTPClient
     let group: any EventLoopGroup
+    /// The kubelet's loop reports its polls of the runtime here.
+    package let stalls = RuntimeStalls()
 
     package init(runtime: any ContainerRuntime, group: any EventLoopGroup, logger: Logger) throws(PKIError) {
         self.runtime = runtime
@@ -88,12 +90,16 @@ package struct ProbeExecutor: Sendable {
     }
 
     private func probeExec(_ command: [String], _ id: String, _ timeoutSeconds: Int64) async -> ProbeResult {
+        let startedAt = Clock.steady()
         do throws(RuntimeError) {
             let result = try await runtime.execSync(id, command: command, timeoutSeconds: timeoutSeconds)
             let output = String(decoding: (result.stdout + result.stderr).prefix(Self.messageBytesMax), as: UTF8.self)
             return ProbeResult(verdict: result.exitCode == 0 ? .success : .failure, message: output)
         } catch {
             guard error.isDeadlineExceeded else { return .unknown(error.rpcDescription) }
+            guard !stalls.hasStalled(since: startedAt, now: Clock.steady()) else {
+                return .unknown("the container runtime did not answer in time")
+            }
             let text = command.joined(separator: " ")
             return .failure("command timed out: \"\(text)\" timed out after \(timeoutSeconds)s")
         }

@@ -266,7 +266,7 @@ package final class KubeletLoop: Sendable {
         Task { [executor, sender] in
             do throws(RuntimeError) {
                 let startedAt = Clock.steady()
-                let seen = try await executor.observer.poll()
+                let seen = try await executor.poll()
                 executor.operationMetrics.recordPoll(since: startedAt)
                 await sender.deliver(.polled(seen, epochs: epochs))
             } catch {
@@ -286,6 +286,7 @@ package final class KubeletLoop: Sendable {
         for (name, step) in decision.mirrors {
             Task { [mirrors, sender] in await sender.deliver(.mirror(name: name, await mirrors.perform(step))) }
         }
+        if !decision.forgotten.isEmpty { executor.dropUnusedObjects(state.pods) }
         reportHostPorts(&state)
         reportNetworkedPods(&state)
         updateCPUShares(&state)

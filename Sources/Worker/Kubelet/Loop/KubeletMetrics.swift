@@ -10,6 +10,7 @@ package struct KubeletCounters: Sendable, Equatable {
     package var containers: [ContainerState: Int] = [:]
     var startedContainers = 0
     var terminations: [Termination: Int] = [:]
+    var memoryKills = MemoryKills()
 
     struct Termination: Sendable, Hashable {
         var kind: String
@@ -39,6 +40,7 @@ package struct KubeletCounters: Sendable, Equatable {
     /// Counts the running pods and the containers that the runtime reports.
     mutating func count(_ seen: [String: ObservedPod]) {
         runningPods = seen.values.filter { $0.sandboxes.contains(where: \.isReady) }.count
+        memoryKills.observe(seen)
         containers = [:]
         for container in seen.values.flatMap(\.containers) { containers[container.status.state, default: 0] += 1 }
     }

@@ -62,7 +62,7 @@ package final class NodeAgent: Sendable {
         self.configuration = configuration
         self.facts = facts
         self.client = client
-        self.runtime = runtime
+        self.runtime = runtime.impatient()
         cgroupDriver = groups
         self.polledAt = polledAt
         self.pressures = pressures
@@ -121,9 +121,11 @@ package final class NodeAgent: Sendable {
             }
         } catch {
             cgroupDriver.recordUnreachable()
+            if error.isDeadlineExceeded { state.withLock { $0.health.recordHang() } }
             logger.debug("the runtime does not answer", metadata: ["error": "\(error)"])
         }
         if isShuttingDown() { return ("node is shutting down", false) }
+        if let problem = configuration.runtimeProblem() { return ("container runtime not ready: \(problem)", false) }
         let (polledAt, now) = (polledAt(), Clock.steady())
         let (health, startedAt) = state.withLock { ($0.health, $0.startedAt) }
         let problem: String? =
@@ -134,7 +136,7 @@ package final class NodeAgent: Sendable {
 
     /// Refreshes the runtime's cgroup driver. If that call fails, the driver stays as it was.
     private func refreshCgroupDriver() async {
-        do throws(RuntimeError) { try await cgroupDriver.refresh() } catch {
+        do throws(RuntimeError) { try await cgroupDriver.refresh(through: runtime) } catch {
             logger.debug("failed to get the runtime's cgroup driver", metadata: ["error": "\(error)"])
         }
     }

@@ -7,10 +7,14 @@ import Pods
 package struct RuntimeHealth: Sendable {
     /// The node becomes NotReady if the runtime has not responded for this long, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
+    /// The same for a runtime whose calls time out. It leaves time to report the fault within `silenceMax`.
+    package static let hangMax: Nanoseconds = .seconds(25)
     /// The node becomes NotReady if no poll of the pods has succeeded for this long (PLEG in Kubernetes).
     static let pollSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
+    /// Whether a call has timed out since the last answer.
+    private var isHung = false
     /// The reason that the runtime gave for not being ready; nil if it is ready.
     private var reportedProblem: String?
 
@@ -23,7 +27,7 @@ package struct RuntimeHealth: Sendable {
     package mutating func recordConditions(
         _ conditions: [RuntimeCondition], groupProblem: String? = nil, now: Nanoseconds
     ) {
-        answeredAt = now
+        (answeredAt, isHung) = (now, false)
         if let groupProblem {
             reportedProblem = "container runtime not ready: \(groupProblem)"
             return
@@ -35,6 +39,9 @@ package struct RuntimeHealth: Sendable {
         }
     }
 
+    /// Records that a call has timed out.
+    package mutating func recordHang() { isHung = true }
+
     /// False until the runtime and the poll of all pods have each succeeded once.
     package func isKnown(polledAt: Nanoseconds?) -> Bool { answeredAt != nil && polledAt != nil }
 
@@ -45,6 +52,9 @@ package struct RuntimeHealth: Sendable {
     }
 
     private func runtimeProblem(_ now: Nanoseconds) -> String? {
+        if isHung, answeredAt.map({ now &- $0 > Self.hangMax }) ?? true {
+            return "container runtime is down: it hangs and answers no call"
+        }
         guard let answeredAt else { return "container runtime status check may not have completed yet" }
         return now &- answeredAt > Self.silenceMax ? "container runtime is down" : nil
     }

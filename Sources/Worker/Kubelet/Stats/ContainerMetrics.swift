@@ -22,14 +22,13 @@ package enum ContainerMetrics {
         addMachine(stats, &text)
         addSpec(rows, &text)
         for metric in counters + gauges {
-            text.add(
-                metric.name, metric.kind, metric.help,
-                rows.map { row in
-                    let labels = MetricsText.labels(row.labels + metric.labels)
-                    let value = metric.value(row.usage)
-                    return metric.isTime
-                        ? .init(labels, seconds: value, at: stats.at) : .init(labels, value, at: stats.at)
-                })
+            let samples: [MetricsText.Sample] = rows.map { row in
+                let labels = MetricsText.labels(row.labels + metric.labels)
+                let value = metric.value(row.usage)
+                return metric.isTime ? .init(labels, seconds: value, at: stats.at) : .init(labels, value, at: stats.at)
+            }
+            let lasting: [MetricsText.Sample] = metric.name == memoryKillsName ? memoryKills(stats) : []
+            text.add(metric.name, metric.kind, metric.help, samples + lasting)
         }
         addThrottling(rows, stats.at, &text)
         addPageFaults(rows, stats.at, &text)
@@ -113,7 +112,7 @@ package enum ContainerMetrics {
             name: "container_memory_failcnt", kind: .counter, help: "How often the memory limit was hit.",
             value: { $0.memoryFailures }),
         Metric(
-            name: "container_oom_events_total", kind: .counter, help: "Processes killed for lack of memory.",
+            name: memoryKillsName, kind: .counter, help: "Processes killed for lack of memory.",
             value: { $0.outOfMemoryKills })
     ]
 
@@ -136,6 +135,20 @@ package enum ContainerMetrics {
     ) -> Metric { Metric(name: name, kind: .gauge, help: help, value: value) }
 
     // MARK: other metrics
+
+    private static let memoryKillsName: String = "container_oom_events_total"
+
+    /// For each container a series that outlives its restarts, with the pod's cgroup as `id` and without `name`. It
+    /// begins at 0, so that the first kill is an increase.
+    private static func memoryKills(_ stats: NodeStats) -> [MetricsText.Sample] {
+        stats.pods.flatMap { pod in
+            pod.spec.containers.map { container -> MetricsText.Sample in
+                let pairs = labels(
+                    id: pod.cgroupPath, pod: (pod.spec.namespace, pod.spec.name), container: container.name)
+                return .init(MetricsText.labels(pairs), pod.memoryKills[container.name] ?? 0, at: stats.at)
+            }
+        }
+    }
 
     private static func addMachine(_ stats: NodeStats, _ text: inout MetricsText) {
         let facts = stats.facts

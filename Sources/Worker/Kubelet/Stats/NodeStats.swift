@@ -81,6 +81,8 @@ package struct PodUsage: Sendable {
     package var interfaces: [InterfaceUsage] = []
     package var containers: [ContainerUsage] = []
     package var volumes: [VolumeUsage] = []
+    /// How often each container has ended for lack of memory, by its name.
+    package var memoryKills: [String: Int64] = [:]
     /// False for a pod that has finished or is already being stopped.
     package var isEvictable = true
 

@@ -59,6 +59,7 @@ package final class StatsCollector: Sendable {
         for life in podStates where life.newestSandbox != nil {
             var pod = usage(of: life, layers, now)
             pod.volumes = await volumes(of: life, now)
+            pod.memoryKills = loop.counts.memoryKills.counts(of: life.spec.uid)
             pod.isEvictable = !life.isEnding && !life.isFinished
             stats.pods.append(pod)
         }

@@ -34,6 +34,7 @@ package final class Housekeeping: Sendable {
         while !Task.isCancelled {
             do { try await Task.sleep(for: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
             round += 1
+            _ = await loop.query { [executor] in executor.dropUnusedObjects($0) }
             await rotateLogs()
             await updateCPUShares()
             if round % Self.leftoverCleanupRounds == 1 { await removeLeftovers() }

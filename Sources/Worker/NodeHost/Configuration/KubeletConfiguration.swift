@@ -19,6 +19,8 @@ package struct KubeletConfiguration: Sendable {
     /// The directory that administrators can read under `/logs/`.
     package var systemLogsDirectory = "/var/log"
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
+    /// A fault of the runtime that its supervisor cannot repair; nil if there is none.
+    package var runtimeProblem: @Sendable () -> String? = { nil }
     /// The reason why pods have no network; nil if they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
     /// The CNI configuration that the worker writes. The file is absent if pods use another network.

@@ -43,10 +43,11 @@ package final class CgroupDriverTracker: Sendable {
         PodCgroupPaths(root: root, driver: CgroupDriver(ofSandbox: sandbox))
     }
 
-    /// Asks the runtime for its cgroup driver, unless it has answered in the last 30 s or `detection` is nil.
-    package func refresh() async throws(RuntimeError) {
+    /// Asks the runtime for its cgroup driver, unless it has answered in the last 30 s or `detection` is nil. `view`
+    /// replaces the tracker's own client for this call.
+    package func refresh(through view: (any ContainerRuntime)? = nil) async throws(RuntimeError) {
         guard detection.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
-        let answer = try await runtime.groupDriver()
+        let answer = try await (view ?? runtime).groupDriver()
         update { $0.recordAnswer(answer, now: Clock.steady()) }
     }
 

@@ -1,29 +1,59 @@
 // Runs a file operation on a user-supplied path on its own thread, with a timeout. A dead network file system can block
-// a thread in the kernel forever, and the worker's other threads must never be affected.
+// a thread in the kernel forever, and the worker's other threads must never be affected. No operation starts
+// beside an equal one that has timed out and not ended, so a dead server holds a bounded number of threads.
 import CLinux
 import Glibc
 import Synchronization
 import System
 
 package enum TimedFileOperation {
-    /// The limit on concurrent operations, including hung ones. Beyond it, new operations fail with EAGAIN.
-    static let threadsMax = 64
+    /// The limit on concurrent operations, including hung ones. Beyond it, new operations fail with EAGAIN. It leaves
+    /// room although every pod of a full node waits for several dead paths.
+    static let threadsMax = 2048
     package static let secondsMax: Int64 = 110
 
-    private static let running = Atomic<Int>(0)
+    /// What makes two operations equal.
+    private struct Key: Hashable {
+        var operation: String
+        var path: String
+        var scope: String
+    }
+
+    /// The operations whose thread has not ended.
+    private struct Attempts {
+        private var running: [UInt64: (key: Key, isOverdue: Bool)] = [:]
+        private var nextID: UInt64 = 0
+
+        mutating func begin(_ key: Key) -> Result<UInt64, FileError> {
+            if running.values.contains(where: { $0.isOverdue && $0.key == key }) {
+                return .failure(FileError(key.operation, key.path, EALREADY))
+            }
+            guard running.count < TimedFileOperation.threadsMax else {
+                return .failure(FileError(key.operation, key.path, EAGAIN))
+            }
+            nextID += 1
+            running[nextID] = (key, false)
+            return .success(nextID)
+        }
+
+        mutating func markOverdue(_ id: UInt64) { running[id]?.isOverdue = true }
+        mutating func end(_ id: UInt64) { running[id] = nil }
+    }
+    private static let attempts = Mutex(Attempts())
 
     /// Runs `body` on a new thread and returns its result. Throws ETIMEDOUT after `seconds`; the thread then keeps
-    /// running, and its result is discarded. `operation` and `path` are used only in error messages.
+    /// running, and its result is discarded. Until it ends, calls with the same `operation`, `path` and `scope` throw
+    /// EALREADY. Errors name the first two; give a `scope` where those could be equal for unrelated work.
     package static func run<Value: Sendable>(
-        _ operation: String, _ path: String, seconds: Int64 = secondsMax, _ body: @escaping @Sendable () throws -> Value
+        _ operation: String, _ path: String, scope: String = "", seconds: Int64 = secondsMax,
+        _ body: @escaping @Sendable () throws -> Value
     ) async throws -> Value {
-        guard running.add(1, ordering: .relaxed).newValue <= threadsMax else {
-            running.subtract(1, ordering: .relaxed)
-            throw FileError(operation, path, EAGAIN)
-        }
+        let key = Key(operation: operation, path: path, scope: scope)
+        let id: UInt64 = try attempts.withLock { $0.begin(key) }.get()
         let firstResult = FirstResult<Value>()
         let timer = Task {
             do { try await Task.sleep(for: .seconds(seconds)) } catch { return }
+            attempts.withLock { $0.markOverdue(id) }
             firstResult.complete(.failure(FileError(operation, path, ETIMEDOUT)))
         }
         defer { timer.cancel() }
@@ -31,11 +61,11 @@ package enum TimedFileOperation {
             firstResult.wait(continuation)
             let isStarted = startThread {
                 let result = Result { try body() }
-                running.subtract(1, ordering: .relaxed)
+                attempts.withLock { $0.end(id) }
                 firstResult.complete(result)
             }
             guard !isStarted else { return }
-            running.subtract(1, ordering: .relaxed)
+            attempts.withLock { $0.end(id) }
             firstResult.complete(.failure(FileError(operation, path, EAGAIN)))
         }
     }

@@ -221,7 +221,7 @@ package final class DriverVolumes: Sendable {
     /// Returns the data of a Secret for a call to the driver; empty if `name` is nil.
     func secrets(_ name: ObjectName?) async throws -> [String: String] {
         guard let name else { return [:] }
-        guard let keys = try await objects.get(name) else {
+        guard let keys = try await objects.driverSecret(name) else {
             throw VolumeError("secret \"\(name.namespace)/\(name.name)\" not found")
         }
         return keys.mapValues { String(decoding: $0, as: UTF8.self) }

@@ -1,6 +1,7 @@
 // A cache of the ConfigMaps and Secrets that this node's pods use. Each one that is mounted as a volume has its own
 // watch, because a node may read only the objects that its pods reference. Others are fetched for each
-// use. While the API is unreachable, the last known value is used, so containers can still restart.
+// use. While the API is unreachable, the last known value is used, so containers can still restart. A value stays
+// only as long as a pod uses it (`keepOnly`).
 import API
 import Pods
 import Synchronization
@@ -16,6 +17,8 @@ package final class ObjectCache: Sendable {
     package static let entriesMax = 4096
     /// The maximum number of watched objects; further ones are read again periodically.
     static let watchedMax = 1024
+    /// How long a Secret that no pod names stays after its last use for a CSI driver.
+    package static let driverSecretLifetime: Nanoseconds = .seconds(300)
 
     private typealias Watcher = Informer<KeyedObject>
     private struct Entry {
@@ -26,6 +29,8 @@ package final class ObjectCache: Sendable {
 
     private let client: any ObjectClient
     private let entries = Mutex<[ObjectName: Entry]>([:])
+    /// The last use of each Secret for a CSI driver.
+    private let driverSecrets = Mutex<[ObjectName: Nanoseconds]>([:])
     private let watchers = Mutex<[ObjectName: Watcher]>([:])
     private struct Handler { var call: @Sendable (ObjectName) -> Void = { _ in } }
     private let handler = Mutex(Handler())
@@ -52,6 +57,21 @@ package final class ObjectCache: Sendable {
         }
         for watcher in started { watcher.start() }
         for watcher in stopped { watcher.stop() }
+    }
+
+    /// Drops the values of all objects except `names` and the Secrets that a CSI driver got lately.
+    package func keepOnly(_ names: Set<ObjectName>, now: Nanoseconds) {
+        let recent: [ObjectName: Nanoseconds] = driverSecrets.withLock { uses in
+            uses = uses.filter { now &- $0.value < Self.driverSecretLifetime }
+            return uses
+        }
+        entries.withLock { entries in entries = entries.filter { names.contains($0.key) || recent[$0.key] != nil } }
+    }
+
+    /// Like `get`, for a Secret that a volume names instead of a pod.
+    package func driverSecret(_ name: ObjectName) async throws(StatusError) -> KeyedBytes? {
+        driverSecrets.withLock { $0[name] = Clock.steady() }
+        return try await get(name)
     }
 
     private func makeWatcher(of name: ObjectName) -> Watcher {

@@ -26,6 +26,11 @@ package final class ServiceSource: Sendable {
         do throws(StatusError) { return try await fetchVariables(for: pod) } catch { return [] }
     }
 
+    /// Forgets the Services of all namespaces except these and `default`, which every pod needs.
+    package func keepOnly(_ namespaces: Set<String>) {
+        entries.withLock { entries in entries = entries.filter { $0.key == "default" || namespaces.contains($0.key) } }
+    }
+
     private func fetchVariables(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
         let isLinked = pod["spec", "enableServiceLinks"]?.bool ?? true
         let kubernetes = try await services(in: "default").first { $0.name == "kubernetes" }
