@@ -6,10 +6,12 @@ import Worker
 extension ClusterTests {
     @Test func `objects that grow in one namespace leave the others working`() throws {
         let cluster = try cluster()
+        // The quick build reads JSON nine times slower, so that the largest objects make its masters miss probes.
+        let size = try cluster.tern("version").contains("quick build") ? ["--bytes-max", "130000"] : []
         for seed in 1...max(1, (getenv("TIMES").flatMap { Int(String(cString: $0)) } ?? 1) / 5) {
             let script = "\(TestCluster.clients)/../../Twin/growth.py"
             let result = try cluster.attempt(
-                program: ["python3", "-B", script, "--seed", "\(seed)"], timeoutSeconds: 540)
+                program: ["python3", "-B", script, "--seed", "\(seed)"] + size, timeoutSeconds: 540)
             try #require(result.status == 0, "\(result.output)")
         }
     }

@@ -54,13 +54,13 @@ def distinct(value, number):
     return f"{value}{number}" if isinstance(value, str) else number + 1 if type(value) is int else value
 
 
-def grow(chance, document):
+def grow(chance, document, bytes_max):
     """Changes the document in one place, and says how."""
     found = [(parent, path) for parent, path in places(document) if isinstance(parent[path[-1]], (list, dict, str))]
     weights = [6 if isinstance(parent[path[-1]], list) else 1 for parent, path in found]
     parent, path = chance.choices(found, weights)[0]
     old = parent[path[-1]]
-    count = min(chance.choice([30, 500, 4000, 30_000]), BYTES_MAX // (len(json.dumps(old)) + 12))
+    count = min(chance.choice([30, 500, 4000, 30_000]), bytes_max // (len(json.dumps(old)) + 12))
     if chance.random() < 0.1 or path == ("metadata",):
         depth, deep = chance.choice([90, 240, 390, 490, 505, 600]), {}
         for _ in range(depth):
@@ -88,7 +88,8 @@ def claim(chance):
 
 
 class Run:
-    def __init__(self, client, seed):
+    def __init__(self, client, seed, bytes_max):
+        self.bytes_max = bytes_max
         self.client, self.chance, self.namespace = client, Random(seed), f"growth-{seed}"
         self.neighbour = f"neighbour-{seed}"
         self.sources = [source for source in kinds.sources(client) if source.name != "Custom"]
@@ -141,7 +142,8 @@ class Run:
             if self.post(*where, document, namespace, "?dryRun=All").code == 201:
                 break
         is_stored = namespace and subject.kind not in kinds.LIMITING
-        self.send(grow(self.chance, document), *where, document, namespace, "" if is_stored else "?dryRun=All")
+        self.send(grow(self.chance, document, self.bytes_max), *where, document, namespace,
+                  "" if is_stored else "?dryRun=All")
         if number % 8 == 0:
             name = f"cel{number}"
             self.send("CEL", "resource.k8s.io/v1", "resourceclaims", name, claim(self.chance), self.namespace)
@@ -206,6 +208,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=1, help="how many seeds; each grows one object of each kind")
+    parser.add_argument("--bytes-max", type=int, default=BYTES_MAX, help="the size to which an object may grow")
     options = parser.parse_args()
     sys.setrecursionlimit(5000)
     http.client._MAXHEADERS = 1000  # Each unknown field gets a warning.
@@ -213,7 +216,7 @@ def main():
     assert len(processes) == 5, "it needs the five hosts of a development cluster"
     with tempfile.TemporaryDirectory() as folder:
         for seed in range(options.seed, options.seed + options.count):
-            run = Run(connect(Path(folder)), seed)
+            run = Run(connect(Path(folder)), seed, options.bytes_max)
             try:
                 run.prepare()
                 for number in range(len(run.sources)):

@@ -129,9 +129,7 @@ package final class MasterNode: Sendable {
         let controllerClient = AggregatedClient(
             local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
-        options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
-        options.monitor = watchdog.monitor
-        options.logLiveness = { [logger = logger.forComponent("kube-controller-manager")] in logger.notice("\($0)") }
+        Self.observe(&options, metrics, watchdog, logger)
         let controllers = ControllerGroup(client: controllerClient, options: options)
         history = HistoryTask(configuration, replica, controllers.caches, peers, serving, logger)
         service = MasterService(
@@ -398,6 +396,14 @@ package final class MasterNode: Sendable {
             throw MasterError("an address of the load balancers' pool cannot be read: \(addresses)")
         }
         return provider
+    }
+
+    private static func observe(
+        _ options: inout ControllerOptions, _ metrics: MetricsRegistry, _ watchdog: LoopWatchdog, _ logger: Logger
+    ) {
+        options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
+        options.monitor = watchdog.monitor
+        options.logLiveness = { [logger = logger.forComponent("kube-controller-manager")] in logger.notice("\($0)") }
     }
 
     private static func controllerOptions(

@@ -5,6 +5,7 @@ import Health
 import KVCore
 import KVReplica
 import Logging
+import Operations
 import Raft
 
 final class MasterTrials: Sendable {

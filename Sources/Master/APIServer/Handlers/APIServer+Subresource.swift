@@ -32,7 +32,7 @@ extension APIServer {
                 let decoder = try decoder(exchange)
                 let raw = try decoder.parse(
                     exchange.request.body, contentType: exchange.request.header("content-type"),
-                    wanted: subresource.kind.kind)
+                    expected: subresource.kind)
                 answer(exchange, call, try await objects.replace(call, raw, decoder))
             }
         }

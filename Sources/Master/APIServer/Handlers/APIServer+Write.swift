@@ -128,7 +128,7 @@ extension APIServer {
         call.isBatched = exchange.isNodeLeaseRenewal
         let decoder = try decoder(exchange)
         let raw = try decoder.parse(
-            exchange.request.body, contentType: exchange.request.header("content-type"), wanted: call.resource.kind.kind
+            exchange.request.body, contentType: exchange.request.header("content-type"), expected: call.resource.kind
         )
         answer(exchange, call, try await objects.replace(call, raw, decoder))
     }
@@ -225,7 +225,8 @@ extension APIServer {
         guard exchange.request.body.readableBytes > 0 else { return try Removal(Self.deleteOptionsFromQuery(exchange)) }
         let decoder = BodyDecoder(schema: exchange.schema, validation: .ignore)
         let raw = try decoder.parse(
-            exchange.request.body, contentType: exchange.request.header("content-type"), wanted: "DeleteOptions")
+            exchange.request.body, contentType: exchange.request.header("content-type"),
+            expected: Self.deleteOptionsKind)
         let json = raw.tree.isNull ? [:] : raw.tree
         let version = json.apiVersion
         let isKnownVersion =
