@@ -17,7 +17,7 @@ from pathlib import Path
 
 from cluster import Cluster, Failure, wait_for
 from faults import ROWS, Fault, Row
-from signals import SIGNALS, Prometheus, Reading
+from signals import SIGNALS, Prometheus, names
 
 RECOVERY_SECONDS = 30
 COLUMNS = [*SIGNALS, "alert", "ok again"]
@@ -31,7 +31,7 @@ def watch(look: Look, began: float, seconds: float, is_excused: Callable[[], boo
         is_right, text = look()
         if is_right:
             return time.monotonic() - began, text
-        time.sleep(1)
+        time.sleep(2)
         if time.monotonic() - began > seconds or is_excused():
             return None, text
 
@@ -40,13 +40,11 @@ class Matrix:
     def __init__(self, cluster: Cluster, prometheus: Prometheus | None, patience: float) -> None:
         self.cluster, self.prometheus, self.patience = cluster, prometheus, patience
 
-    def readings(self) -> dict[str, Reading]:
-        with ThreadPoolExecutor(len(SIGNALS)) as threads:
-            return dict(zip(SIGNALS, threads.map(lambda read: read(self.cluster), SIGNALS.values()), strict=True))
-
     def all_ok(self) -> tuple[bool, str]:
-        wrong = {name: reading for name, reading in self.readings().items() if not reading.is_ok()}
-        return not wrong, str(wrong)
+        for name, read in SIGNALS.items():
+            if not (reading := read(self.cluster)).is_ok():
+                return False, f"{name}: {reading}"
+        return True, ""
 
     def signal_look(self, name: str, fault: Fault) -> Look:
         def look() -> tuple[bool, str]:
@@ -61,8 +59,11 @@ class Matrix:
         if prometheus := self.prometheus:
 
             def alert() -> tuple[bool, str]:
-                names = sorted({name for name, _, _ in prometheus.alerts() - old_alerts})
-                return bool(names), " ".join(names) or "no new alert"
+                new = sorted(prometheus.alerts() - old_alerts)
+                for name, labels, _ in new:
+                    if name == fault.alert or (name in prometheus.VERDICT_ALERTS and names(labels, fault.subjects)):
+                        return True, labels
+                return False, f"the new alerts are {new}"
 
             looks["alert"] = alert
         return looks

@@ -22,6 +22,8 @@ class Fault:
     silences_masters: bool = False
     # The fault is an application's, so the cluster's verdict owes nothing.
     concerns_verdict: bool = True
+    # The alert that must show it. Without one, an alert of the verdict must name a subject.
+    alert: str = ""
 
 
 @dataclass
@@ -119,7 +121,7 @@ def no_majority(cluster: Cluster) -> Iterator[Fault]:
 @row()
 def all_masters_dead(cluster: Cluster) -> Iterator[Fault]:
     with killed(cluster, *MASTERS):
-        yield Fault([], lambda: not any(map(cluster.is_ready, MASTERS)), silences_masters=True)
+        yield Fault([], lambda: not any(map(cluster.is_ready, MASTERS)), silences_masters=True, alert="TernMajorityLost")
 
 
 @row()
@@ -265,6 +267,6 @@ def container_out_of_memory(cluster: Cluster) -> Iterator[Fault]:
     command = ["sh", "-c", "sleep 6; exec tail /dev/zero"]
     cluster.create(pod("hungry", "w1", "tools", command=command, resources={"limits": {"memory": "16Mi"}}))
     try:
-        yield Fault(["hungry"], was_killed, concerns_verdict=False)
+        yield Fault(["hungry"], was_killed, concerns_verdict=False, alert="TernContainerKilledForMemory")
     finally:
         cluster.kubectl("delete", "pod", "hungry")

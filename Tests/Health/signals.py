@@ -14,6 +14,10 @@ MONITORING = Path(__file__).resolve().parents[2] / "packaging/monitoring"
 LEVELS = ("ok", "at risk", "failing")
 
 
+def names(text: str, subjects: list[str]) -> bool:
+    return not subjects or any(re.search(rf"\b{subject}\b", text) for subject in subjects)
+
+
 @dataclass
 class Reading:
     # One for each master that answers, or for the command.
@@ -28,7 +32,7 @@ class Reading:
         return bool(self.verdicts) and "ok" not in self.verdicts
 
     def names(self, subjects: list[str]) -> bool:
-        return not subjects or any(re.search(rf"\b{subject}\b", self.text) for subject in subjects)
+        return names(self.text, subjects)
 
 
 def counted(findings: list[dict]) -> str:
@@ -85,8 +89,7 @@ class Prometheus:
     """The shipped configuration and rules, with shorter intervals. It listens on the switch's loopback."""
 
     PORT = 9090
-    # The earlier rows cause it, whatever the present one does.
-    IGNORED = "TernLeaderChangesOften"
+    VERDICT_ALERTS = ("TernAtRisk", "TernFailing")
 
     @staticmethod
     def is_installed() -> bool:
@@ -103,7 +106,7 @@ class Prometheus:
         shutil.copy(MONITORING / "tern-rules.yml", folder)
         nodes = [{"targets": [f"{address(worker)}:10250"], "labels": {"node": worker}} for worker in WORKERS]
         (folder / "nodes.yml").write_text(json.dumps(nodes))
-        settings = (MONITORING / "prometheus.yml").read_text().replace("interval: 15s", "interval: 4s")
+        settings = (MONITORING / "prometheus.yml").read_text().replace("interval: 15s", "interval: 5s")
         (folder / "prometheus.yml").write_text(re.sub(r"10\.0\.0\.(\d)", lambda m: address(f"m{m[1]}"), settings))
         flags = ["--config.file=prometheus.yml", f"--web.listen-address=127.0.0.1:{self.PORT}"]
         with open(folder / "log", "w") as log:
@@ -131,5 +134,4 @@ class Prometheus:
     def alerts(self) -> set[tuple[str, str, str]]:
         """The pending and firing alerts: name, labels and beginning."""
         alerts = self.ask("alerts").get("alerts", [])
-        found = {(alert["labels"]["alertname"], str(alert["labels"]), alert["activeAt"]) for alert in alerts}
-        return {alert for alert in found if alert[0] != self.IGNORED}
+        return {(one["labels"]["alertname"], " ".join(one["labels"].values()), one["activeAt"]) for one in alerts}

@@ -88,7 +88,8 @@ struct HungRuntimeTests {
         let runtime = RuntimeClient { _, _, _ throws(RuntimeError) in throw RuntimeError(code: 4, message: "late") }
         let prober = try ProbeExecutor(runtime: runtime, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         func probe() async -> ProbeResult.Verdict {
-            await prober.run(.exec(["true"]), container: [:], id: "c", ip: "127.0.0.1", timeoutSeconds: 1).verdict
+            await prober.run(.exec(command: ["true"]), container: [:], id: "c", ip: "127.0.0.1", timeoutSeconds: 1)
+                .verdict
         }
         #expect(await probe() == .failure)
         prober.stalls.pollStarted(now: Clock.steady() - .seconds(5))

@@ -139,8 +139,8 @@ struct PolicyAgentTests {
         self.node = node
         agent = PolicyAgent(
             node: "w1", families: [.v4], services: [], client: client,
-            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        ) { script in _ = try node.inside { try NFTables().run(script) } }
+            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+            load: { script in _ = try node.inside { try NFTables().run(script) } })
     }
 
     /// The masters' list, with pods that may neither send nor receive.

@@ -11,7 +11,8 @@ struct ServerAnchorTests {
         -> Bool
     {
         let tls = try ServerTLS(
-            certificatePEM: served.certificatePEM, keyPEM: served.keyPEM, clientCAPEM: nil, policy: .none)
+            certificatePEM: served.certificatePEM, keyPEM: served.keyPEM, clientCAPEM: nil,
+            policy: ClientCertificatePolicy.none)
         var status: Int?
         try await withServer(tls: tls, service: { $1.send(status: 200, headers: [], body: ByteBuffer()) }) { port in
             let settings = HTTPClientConfiguration(tls: try ClientTLS(trustRootsPEM: bundle, serverName: name))
