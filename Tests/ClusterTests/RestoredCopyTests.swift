@@ -12,7 +12,7 @@ struct RestoredCopyTests {
         let folder = cluster.folder
         let file = try backUpOriginal(cluster)
         let rehearsed = cluster.tern(1, "restore \(file) --rehearse @")
-        #expect(rehearsed.contains("objects   1 secrets") && rehearsed.contains("can be restored"), "\(rehearsed)")
+        #expect(rehearsed.contains("objects   4 namespaces") && rehearsed.contains("can be restored"), "\(rehearsed)")
         #expect(
             rehearsed.contains("file      \(folder)/audit.yaml") && !Shell.run("ls \(folder)").contains("audit.yaml"))
 
