@@ -78,6 +78,7 @@ struct FirstClusterTests {
             #expect(user.attempt("up --masters 5").contains("--masters 3"))
             for master in ["m1", "m2", "m3"] { try user.tern("kill \(master)") }
             #expect(user.attempt("status").hasSuffix("[exit 1]\n"))
+            #expect(!user.attempt("doctor").contains("systemctl"))
             try user.tern("up")
             try user.tern("pause m2")
             try user.tern("up")

@@ -39,6 +39,26 @@ struct JudgementTests {
         #expect(observer.verdict.labels == ["master-down m2"])
     }
 
+    @Test mutating func `a master that returns is not called blocked while its API opens`() {
+        var starting = Scene()
+        starting.statuses["m2"] = nil
+        observer.watch(broken, seconds: 10)
+        observer.watch(starting, seconds: 6)
+        #expect(observer.verdict.labels == ["master-down m2"])
+        observer.watch(starting, seconds: 1)
+        #expect(observer.verdict.labels == ["master-api-blocked m2"])
+    }
+
+    @Test mutating func `an election does not end a finding about backups`() {
+        var scene = Scene()
+        scene.setEverywhere("offsite", ["state": "failed"])
+        observer.watch(scene, seconds: 1)
+        let before: Verdict = observer.verdict
+        scene.setEverywhere("leader", .null)
+        observer.watch(scene, seconds: 2)
+        #expect(observer.verdict == before && before.level == .atRisk)
+    }
+
     @Test mutating func `an old verdict is not ok, and no symptom lasts through the gap`() {
         observer.watch(broken, seconds: 1)
         observer.freeze(seconds: 16)

@@ -80,10 +80,11 @@ package struct HealthRules {
         return [Symptom(.addressUnheld, address, "no master that answers holds it", remedy: remedy)]
     }
 
-    /// The state of backups is replicated, so it is read from a master that is current.
+    /// The state of backups is replicated, so it is best read from a master that is current. During an election none
+    /// is, which must not end a finding.
     private var backup: [Symptom] {
-        guard let report = answers.first(where: { $0.report.hasLeader && $0.report.vitals?.unready == nil })?.report
-        else { return [] }
+        let current = answers.first { $0.report.hasLeader && $0.report.vitals?.unready == nil }
+        guard let report = (current ?? answers.first)?.report else { return [] }
         switch report.backup {
         case .current: return []
         case .notSetUp:

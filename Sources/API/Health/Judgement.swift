@@ -52,7 +52,19 @@ package struct Judgement: Sendable {
             if now.steady - course.began.steady >= symptom.patience { course.isFinding = true }
             courses[fault] = course
             if course.isFinding {
-                findings.append(symptom.finding(since: course.began.wall))
+                var finding: HealthFinding = symptom.finding(since: course.began.wall)
+                // A master that starts again opens its store before its API, and is not blocked meanwhile.
+                if symptom.name == .masterAPIBlocked,
+                    let down = previous?.findings.first(where: {
+                        $0.name == FindingName.masterDown.rawValue && $0.subject == symptom.subject
+                    })
+                {
+                    let start = Fault("start", symptom.subject)
+                    let starting: Course = previous?.courses[start] ?? Course(began: now, isOfUnknownAge: false)
+                    courses[start] = starting
+                    if now.steady - starting.began.steady < symptom.patience { finding = down }
+                }
+                findings.append(finding)
                 continue
             }
             isWaiting = true
@@ -86,7 +98,9 @@ extension Verdict {
     /// The verdict for a command: that of a master, brought up to date with the command's own look at the cluster. So
     /// a command shows a dead machine, and the end of a fault, at once. `told` is nil if no master gave its verdict.
     package init(told: Verdict?, seeing evidence: HealthEvidence, now: Double) {
-        let told: Verdict = told ?? .missing("no master gives its verdict", since: now)
+        let isSilent: Bool = !evidence.masters.isEmpty && evidence.masters.allSatisfy { $0.report == nil }
+        let told: Verdict =
+            told ?? (isSilent ? Verdict(findings: []) : .missing("no master gives its verdict", since: now))
         var since: [Judgement.Fault: Double] = [:]
         for finding in told.findings { since[Judgement.Fault(finding.name, finding.subject)] = finding.since }
         let seen: [HealthFinding] = HealthRules(evidence, now: now).symptomsAtOneLook.map {

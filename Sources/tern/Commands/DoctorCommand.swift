@@ -194,7 +194,8 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         let masters: [MasterFacts]
         do { masters = try await connection.masterFacts(identity: directory) } catch {
-            let explanation: Finding = try await explainUnresponsiveMasters(of: servers, connection, error)
+            var explanation: Finding = try await explainUnresponsiveMasters(of: servers, connection, error)
+            if place == .development { explanation.remedy = "tern heal; the masters' logs are in .tern/log" }
             await connection.client.shutdown()
             return ([authority, explanation], .failing)
         }
@@ -206,6 +207,10 @@ struct DoctorCommand: AsyncParsableCommand {
         } catch {
             others.append(
                 Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
+        }
+        // These come from workers' events, and name the log of an installed machine.
+        for index in others.indices where place == .development && others[index].subject.hasPrefix("node ") {
+            others[index].remedy = "see .tern/log/\(others[index].subject.dropFirst("node ".count)).log"
         }
         var evidence = HealthEvidence(masters, nodes: nodes, at: place)
         evidence.authorityEnd = caExpiry
