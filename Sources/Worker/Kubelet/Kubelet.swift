@@ -151,7 +151,14 @@ package final class Kubelet: Sendable {
         ) { [urgent] in
             try await urgent.pause(for: .nanoseconds($0))
         }
-        await lease.run { [agent] in agent.nodeUID }
+        // The agent asks the runtime before it reads the Node, and the first heartbeat must not wait for a hung one.
+        var firstUID: String = ""
+        do throws(StatusError) {
+            firstUID = try await leaseClient.get(.nodes, namespace: nil, name: configuration.nodeName).uid
+        } catch {
+            logger.debug("heartbeats wait for the node's registration", metadata: ["error": "\(error)"])
+        }
+        await lease.run { [agent, firstUID] in agent.nodeUID.isEmpty ? firstUID : agent.nodeUID }
     }
 
     /// Sets the kubelet's OOM score, as in Kubernetes. Only the kubelet evicts pods, so the kernel must kill it last.
