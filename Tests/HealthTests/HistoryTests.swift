@@ -160,7 +160,7 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
         store.lead { $0.observe(journals: [sent(first)], term: 7, now: start) }
         #expect(
             store.messages() == [
-                "m1 was elected for term 7, after a start of the masters. There was no leader for about 5h."
+                "m1 was elected for term 7, after a start of the masters. There was no leader for at most 5h."
             ])
     }
 
@@ -268,15 +268,13 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
     @Test func `a finding that a new leader sees late does not begin again`() {
         var store = Store()
         store.lead { $0.observe(findings: [finding("master-down", since: 0)], now: start) }
-        let writes: Int = store.lead { history in
+        store.lead { history in
             history.observe(findings: [], now: start + minute)
             history.observe(findings: [finding("master-down", since: minute)], now: start + minute + 15_000)
-            history.observe(findings: [], now: start + minute + 30_000)
         }
-        #expect(writes == 0)
-        store.lead { history in
-            for time in [5 * minute, 6 * minute] { history.observe(findings: [], now: start + time) }
-        }
+        #expect(store.lead { $0.observe(findings: [finding("master-down", since: 0)], now: start + 2 * minute) } == 0)
+        // One leader sees it go, and the next one records that time.
+        for time in [5 * minute, hour] { store.lead { $0.observe(findings: [], now: start + time) } }
         #expect(
             store.messages() == [
                 "Finding master-down (m2) began, at risk: no answer", "Finding master-down (m2) ended after 5m."

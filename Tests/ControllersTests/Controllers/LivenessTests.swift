@@ -33,6 +33,7 @@ struct LivenessTests {
         changed.detectStall(now: 1000, late: 4000)
         changed.awaitLeases()
         #expect(judge(changed, at: 20_000) == .excused(.newLeader, until: 28_000))
+        changed.observe(lease: "old", of: "w1", now: 20_000)
         changed.leasesWereListed(now: 20_000)
         changed.detectStall(now: 20_010, late: 4000)
         #expect(judge(changed, at: 25_000) == .excused(.newLeader, until: 28_010))

@@ -10,23 +10,23 @@ extension ClusterHistory {
 
     /// `findings` are those of the leader's present verdict.
     package mutating func observe(findings: [HealthFinding], now: Int64) {
-        var present: Set<String> = []
+        let present: Set<String> = Set(findings.map(\.historyTitle))
+        for title in names(in: .findings) {
+            guard var standing = self[.findings, title] else { continue }
+            if let ended = standing.absentSince, now - ended >= Self.findingEndMilliseconds {
+                addEnd(of: title, at: ended, began: standing.troubledSince ?? ended, now: now)
+                self[.findings, title] = nil
+            } else {
+                standing.absentSince = present.contains(title) ? nil : min(standing.absentSince ?? now, now)
+                self[.findings, title] = standing
+            }
+        }
         for finding in findings {
             let title: String = finding.historyTitle
-            present.insert(title)
             guard self[.findings, title] == nil, count(in: .findings) < Self.openFindingsMax else { continue }
             let began: Int64 = finding.start(now: now)
             addBeginning(of: title, at: began, finding.historyDescription, now: now)
             self[.findings, title] = Standing(troubledSince: began)
-        }
-        absentFindings = absentFindings.filter { !present.contains($0.key) }
-        for title in names(in: .findings) where !present.contains(title) {
-            let ended: Int64 = min(absentFindings[title] ?? now, now)
-            absentFindings[title] = ended
-            guard now - ended >= Self.findingEndMilliseconds else { continue }
-            addEnd(of: title, at: ended, began: self[.findings, title]?.troubledSince ?? ended, now: now)
-            self[.findings, title] = nil
-            absentFindings[title] = nil
         }
     }
 

@@ -25,8 +25,6 @@ package struct ClusterHistory: Sendable {
     package internal(set) var marks: HistoryMarks = HistoryMarks() {
         didSet { if marks != oldValue { unwritten[Self.marksKey] = marks.tree } }
     }
-    /// The findings that the history has as open and the verdict lacks, with the time since which it does.
-    var absentFindings: [String: Int64] = [:]
     private var unwritten: [String: JSON] = [:]
     private var news: [HistoryEntry] = []
 
@@ -102,6 +100,8 @@ package struct ClusterHistory: Sendable {
 struct Standing: Hashable, Sendable {
     /// Since when the machine is lost, or the finding is open.
     var troubledSince: Int64?
+    /// Since when the verdict lacks an open finding.
+    var absentSince: Int64?
     var version: String = ""
     /// When a master's process started.
     var startedAt: String = ""
@@ -110,6 +110,7 @@ struct Standing: Hashable, Sendable {
 
     init(_ tree: JSON) {
         troubledSince = tree["since"]?.string.flatMap(Timestamp.milliseconds)
+        absentSince = tree["absentSince"]?.string.flatMap(Timestamp.milliseconds)
         version = tree["version"]?.string ?? ""
         startedAt = tree["startedAt"]?.string ?? ""
     }
@@ -117,6 +118,7 @@ struct Standing: Hashable, Sendable {
     var tree: JSON {
         var tree: JSON = [:]
         if let troubledSince { tree["since"] = .string(Timestamp.microseconds(troubledSince)) }
+        if let absentSince { tree["absentSince"] = .string(Timestamp.microseconds(absentSince)) }
         if !version.isEmpty { tree["version"] = .string(version) }
         if !startedAt.isEmpty { tree["startedAt"] = .string(startedAt) }
         return tree

@@ -79,7 +79,7 @@ package struct Election: Hashable, Sendable {
         let bound: String =
             switch cause {
             case .silent, .lostMajority: "at least "
-            case .start: "about "
+            case .start: "at most "
             case .stopped, .handedOver, .unknown: ""
             }
         let outage: String = gap.map { " There was no leader for \(bound)\(HistoryEntry.length($0))." } ?? ""

@@ -54,8 +54,11 @@ package struct HistoryEntry: Hashable, Sendable {
     }
 
     package var tree: JSON {
-        [
-            "time": .string(Timestamp.microseconds(time)), "lastTime": .string(Timestamp.microseconds(lastTime)),
+        func text(_ time: Int64) -> JSON {
+            .string(Timestamp.text(seconds: time / 1000, microseconds: max(0, time % 1000) * 1000))
+        }
+        return [
+            "time": text(time), "lastTime": text(lastTime),
             "kind": .string(kind.rawValue), "subject": .string(subject), "count": .int(count),
             "message": .string(message)
         ]

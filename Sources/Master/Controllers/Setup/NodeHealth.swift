@@ -113,7 +113,10 @@ package struct NodeHealth: Sendable {
         var end: Int64 = now - silence(of: node.name, now: now)
         let deadline: Int64 = reprieves.reduce(end) { $0 + $1.milliseconds }
         if now > deadline { return .lost }
-        if let seenAt = heartbeats[node.name]?.seenAt, now - seenAt <= grace { return .heard }
+        if !awaitsLeases, let seenAt = heartbeats[node.name]?.seenAt, now - seenAt <= grace {
+            // A new leader's first list of the Leases notes every node as seen, also a dead one.
+            if graceReason != .newLeader || seenAt > graceStartedAt { return .heard }
+        }
         for (reason, milliseconds) in reprieves {
             end += milliseconds
             if now <= end { return .excused(reason, until: deadline) }

@@ -76,7 +76,8 @@ final class HistoryObserver: Sendable {
             let name: String? = journalLock.withLock { $0.lastLeader }
             let leader: PeerID? = replica.status.members.first { $0.name == name }?.id
             let link: PeerMetrics? = replica.metrics.peers.first { $0.id == leader }?.metrics
-            let isConnected: Bool = link?.isConnected.load(ordering: .relaxed) ?? true
+            // Under a long election timeout, the link gives up on a silent leader first.
+            let isConnected: Bool = link.map { $0.isLinked || $0.contact == .silent } ?? true
             journalLock.withLock { $0.loseLeader(isConnected: isConnected, at: now) }
             afterStep { status, journal in
                 journal.explainLoss(term: Int64(clamping: status.term.rawValue), isCandidate: status.role == .candidate)

@@ -56,7 +56,7 @@ struct HistoryStore: Sendable {
         }
     }
 
-    /// When the controllers last renewed their Lease, which a leader does every few seconds; nil if it is encrypted.
+    /// When the controllers last renewed their Lease, which a leader does once a minute; nil if it is encrypted.
     func lastRenewal() -> Int64? {
         let key: Key = StoreKey.object(.leases, namespace: "kube-system", name: "kube-controller-manager")
         guard let record = replica.view().get(key), !record.isEncrypted else { return nil }
