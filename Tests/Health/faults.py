@@ -120,8 +120,11 @@ def no_majority(cluster: Cluster) -> Iterator[Fault]:
 
 @row()
 def all_masters_dead(cluster: Cluster) -> Iterator[Fault]:
+    def are_dead() -> bool:
+        return not any(map(cluster.is_ready, MASTERS))
+
     with killed(cluster, *MASTERS):
-        yield Fault([], lambda: not any(map(cluster.is_ready, MASTERS)), silences_masters=True, alert="TernMajorityLost")
+        yield Fault([], are_dead, silences_masters=True, alert="TernMajorityLost")
 
 
 @row()
