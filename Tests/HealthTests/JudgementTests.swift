@@ -82,7 +82,8 @@ struct JudgementTests {
         accepted.accept(.masterDown, subject: "m2")
         let verdict: Verdict = observer.verdict.accepting(AcceptedFindings(configMap: accepted.configMap))
         #expect(verdict.level == .ok && verdict.findings.count == 2)
-        #expect(Verdict(try JSON.parse(verdict.tree.serialized())) == verdict)
+        let sent: JSON = try JSON.parse(verdict.tree.serialized())
+        #expect(Verdict(sent) == verdict)
         accepted.takeBack("master-down")
         #expect(observer.verdict.accepting(accepted).level == .atRisk)
     }
