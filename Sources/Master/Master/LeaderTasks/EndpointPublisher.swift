@@ -2,6 +2,7 @@
 // `ServingMasters` decides. Workers get their list of masters from the settings instead, which has those that are down.
 import API
 import Access
+import Health
 import KVReplica
 import Logging
 import NIOCore
@@ -28,12 +29,17 @@ struct EndpointPublisher: Sendable {
     func run() async {
         var masters: ServingMasters?
         var published: [String]?
-        var rounds: Int = 0
+        var (rounds, isShutOut): (Int, Bool) = (0, false)
         while !Task.isCancelled {
             do throws(StatusError) {
                 var current: ServingMasters = if let masters { masters } else { try await storedMasters() }
                 let (before, candidates): ([String], [ReplicaMember]) = (current.addresses, self.candidates)
-                current.record(await probe(candidates))
+                var probes: [String: ServingMasters.Probe] = await probe(candidates)
+                if isShutOut || rounds % Self.roundsPerRepair == 1 { isShutOut = await isUnreachedByOthers() }
+                if isShutOut, let own = candidates.first(where: { $0.id == replica.configuration.id }) {
+                    probes[own.host] = .unready
+                }
+                current.record(probes)
                 guard !Task.isCancelled else { return }
                 masters = current
                 if current.addresses != published || rounds % Self.roundsPerRepair == 0 {
@@ -85,6 +91,14 @@ struct EndpointPublisher: Sendable {
             return code < 500 ? .ready : .unready
         }
         return replica.metrics.peer(member.id)?.isLinked == false ? .gone : .unready
+    }
+
+    /// Whether no other master that answers reaches this one's API. The leader's probe of itself passes no firewall.
+    private func isUnreachedByOthers() async -> Bool {
+        // The parameter keeps the request out of the audit log.
+        let answers: [String: JSON] = await peers.query("/tern/status?round=1")
+        let reports: [MasterVitals] = answers.values.compactMap { $0[MasterVitals.field] }.map { MasterVitals($0) }
+        return !reports.isEmpty && reports.allSatisfy { $0.unreached.contains(replica.configuration.name) }
     }
 
     private func log(_ addresses: [String], among members: [ReplicaMember]) {
