@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test func `a protobuf body without a kind is of the kind that its URL names`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             let body = "k8s\0\n\u{4}\n\0\u{12}\0\u{12}\u{5}\n\u{3}\n\u{1}x"
             let made = try server.curl("POST", maps, body: body, contentType: "application/vnd.kubernetes.protobuf")
             #expect(made.status == 201, "\(made.body)")
@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test func `a policy for all resources does not see token and access reviews`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             let rule: JSON = ["apiGroups": ["*"], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["*"]]
             let objects: [(String, JSON)] = [
                 ("ies", ["matchConstraints": ["resourceRules": [rule]], "validations": [["expression": "false"]]]),
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func `custom groups are in the order of their names, whatever their resources are called`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             var archives = definition(spec: ["type": "object"], group: "zz.example")
             archives["metadata", "name"] = "archives.zz.example"
             archives["spec", "names"] = ["plural": "archives", "kind": "Archive", "listKind": "Shelf"]
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test func `an embedded resource with metadata of the wrong type is refused`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             let embedded: JSON = [
                 "type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true
             ]
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `a rule may compare with a dotted type name, and a column may have an empty index`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             let text: JSON = [
                 "type": "string", "maxLength": 40, "x-kubernetes-validations": [["rule": "type(ip(self)) == net.IP"]]
             ]
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test func `a field manager that is given another's name replaces it`() async throws {
-        try await withServer { server in
+        try await withServer { server throws in
             for name in ["one", "two"] {
                 var map: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "a"]]
                 map["data", name] = "x"
