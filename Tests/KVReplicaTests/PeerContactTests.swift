@@ -81,6 +81,8 @@ private final class MuteMember: Sendable {
         let cluster = Cluster(3, isSteady: true)
         try await cluster.startAll()
         let first = try #require(cluster[PeerID(1)])
+        // Otherwise the third member would dial the stand-in of the second one too.
+        await cluster.halt(PeerID(3))
         let (earlier, silent) = (MuteMember(), MuteMember())
         let kept = try await earlier.replace(cluster.addresses[1], in: cluster, frames: [])
         // The first release knows this message too.
