@@ -71,7 +71,10 @@ private struct Lab {
     func `an impaired worker leaves its addresses to a better one, cordoned or not, until that one dies`(
         isOtherPreferred: Bool
     ) throws {
-        var lab = try lab(2)
+        let addresses = Lab.addresses(10)
+        var lab = Lab()
+        for number in 0..<2 { lab.start(number, addresses) }
+        try lab.run(2000)
         lab.groups[Lab.link(0)]?.set(AddressGroup.Offer(addresses: addresses, impairment: 6))
         lab.groups[Lab.link(1)]?.set(
             AddressGroup.Offer(addresses: addresses, isPreferred: isOtherPreferred, impairment: 4))
@@ -83,7 +86,10 @@ private struct Lab {
     }
 
     @Test func `no address moves when all workers lose the masters and find them again, seconds apart`() throws {
-        var lab = try lab(2)
+        let addresses = Lab.addresses(10)
+        var lab = Lab()
+        for number in 0..<2 { lab.start(number, addresses) }
+        try lab.run(2000)
         let before = lab.holders(addresses)
         let steps: [(worker: Int, impairment: UInt8)] = [(0, 2), (1, 2), (0, 0), (1, 0)]
         for step in steps {

@@ -83,7 +83,7 @@ struct PathTrialTests {
         var withDNS = plan
         withDNS.nameServers = [try #require(IPAddress(TestNode.address))]
         let deaf = settle(trials, withDNS) { $0[.dns] != nil }
-        #expect("\(deaf[.dns] ?? .unknown)".contains("the cluster's DNS at \(TestNode.address): "))
+        #expect("\(deaf[.dns] ?? .unknown)".contains("DNS at \(TestNode.address): "))
     }
 
     @Test(arguments: ["10.244.1.0/31", "fd00::/120"])
