@@ -59,7 +59,9 @@ package final class TrialPod {
     /// Whether the node still routes the trial pod's addresses to its link.
     package var isWired: Bool {
         do throws(NetlinkError) {
-            for address in addresses where try LocalAddresses.device(towards: address) != Self.device { return false }
+            let links = try Links()
+            guard let index = links.index(of: Self.device) else { return false }
+            for address in addresses where try links.device(towards: address) != index { return false }
             return true
         } catch { return false }
     }
