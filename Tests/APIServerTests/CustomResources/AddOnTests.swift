@@ -57,7 +57,7 @@ import Testing
             try await Custom.define(server, archives)
             try await Custom.define(server, definition(spec: ["type": "object"], group: "aa.example"))
             let groups = try server.json("GET", "/apis").body["groups"]?.elements.compactMap { $0["name"]?.string }
-            #expect(groups?.suffix(2) == ["aa.example", "zz.example"])
+            #expect(groups?.filter { $0.hasSuffix(".example") } == ["aa.example", "zz.example"])
             #expect(try server.json("GET", "/apis/zz.example/v1/archives").body.kind == "Shelf")
         }
     }

@@ -28,8 +28,9 @@ struct ServerAnchorTests {
         let pki = TestPKI.shared, own = pki.server.certificatePEM
         let sibling = try pki.ca.issue(CertificateSpec(commonName: "b", ipAddresses: ["127.0.0.1"], usages: [.server]))
         #expect(try await connects(to: pki.server, trusting: own))
-        #expect(try await connects(to: pki.server, trusting: own, name: "localhost"))
-        #expect(try await !connects(to: pki.server, trusting: own, name: "other.example"))
+        let named = try pki.ca.issue(CertificateSpec(commonName: "c", dnsNames: ["hook.example"], usages: [.server]))
+        #expect(try await connects(to: named, trusting: named.certificatePEM, name: "hook.example"))
+        #expect(try await !connects(to: named, trusting: named.certificatePEM, name: "other.example"))
         #expect(try await !connects(to: sibling, trusting: own))
     }
 
