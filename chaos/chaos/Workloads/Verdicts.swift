@@ -76,7 +76,7 @@ final class Verdicts: Workload {
         guard let ended = journal.strikes.last?.ended else { return }
         let (whole, due): (Moment, Moment) = (journal.now, ended + HealthLaw.recoveryMilliseconds)
         let earliest: Moment = journal.strikes.count % Self.faultsPerCalm == 1 ? due + Self.calmMilliseconds : whole
-        while await pause(100), !StopRequest.isMade {
+        while await pause(100) {
             let last: (asked: Moment, isOK: Bool) = state.withLock { $0.lastRound }
             if last.asked >= (last.isOK ? earliest : due + Self.calmMilliseconds) { return }
         }
