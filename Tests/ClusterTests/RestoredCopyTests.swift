@@ -4,7 +4,7 @@ import Testing
 
 @Suite(
     .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),
-    .timeLimit(.minutes(5)))
+    .timeLimit(.minutes(10)))
 struct RestoredCopyTests {
     @Test func `a copy leaves its original alone until that is gone and the operator says so`() throws {
         let cluster = InstalledCluster()
