@@ -55,11 +55,20 @@ extension Diagnosis {
         }
     }
 
-    /// Reads the workers' events of the reason `WatchStalled`.
-    package static func stalledWatches(_ events: [JSON], now: Double) -> [Finding] {
-        events.filter { now - ($0["lastTimestamp"]?.string.flatMap(Timestamp.parse) ?? 0) < 3 * recentSeconds }.prefix(
-            listedItemsMax
-        ).map {
+    /// Reads the workers' events of the reason `WatchStalled`. A watch that goes on failing repeats its event, so one
+    /// from before its node became ready is over: a new cluster refuses watches until it has its roles.
+    package static func stalledWatches(_ events: [JSON], nodes: [JSON], now: Double) -> [Finding] {
+        var readySince: [String: Double] = [:]
+        for node in nodes {
+            let ready: JSON? = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
+            guard ready?["status"] == "True" else { continue }
+            readySince[node.name] = ready?["lastTransitionTime"]?.string.flatMap(Timestamp.parse)
+        }
+        return events.filter { event in
+            let time: Double = event["lastTimestamp"]?.string.flatMap(Timestamp.parse) ?? 0
+            return now - time < 3 * recentSeconds
+                && time > readySince[event["involvedObject", "name"]?.string ?? ""] ?? 0
+        }.prefix(listedItemsMax).map {
             obstacle(
                 "node \($0["involvedObject", "name"]?.string ?? "")", $0["message"]?.string ?? "",
                 remedy: "on that machine: journalctl -u tern-worker")

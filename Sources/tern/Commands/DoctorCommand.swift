@@ -244,7 +244,7 @@ struct DoctorCommand: AsyncParsableCommand {
             try await client.list(.events, namespace: nil, duplicateNodeEvents).items)
         let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
         findings += Diagnosis.stalledWatches(
-            try await client.list(.events, namespace: "default", stalls).items, now: now)
+            try await client.list(.events, namespace: "default", stalls).items, nodes: nodes, now: now)
         findings += Diagnosis.strandedPods(pods, nodes: nodes)
         // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
         let silent = Set(
