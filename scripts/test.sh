@@ -1,7 +1,8 @@
 #!/bin/sh
 # `make test`: builds, and runs the tests but for those of Tests/left-out.txt. It needs no more than `make up` does.
 # `test.sh all` is `make test-all`: every test, the lint and a Debian machine. It installs what they need while the
-# compiler runs. `test.sh rest` does the same, without the tests that have just passed in `make test`.
+# compiler runs. `test.sh rest` does the same, without the tests that have just passed in `make test`,
+# and without those of Tests/left-out-of-ci.txt.
 # With FILTER, or with further arguments for scripts/runner, only those tests run.
 set -eu
 cd "$(dirname "$0")/.."
@@ -64,7 +65,7 @@ else
   cat .build/test-prepare.log
   results=.build/test-all
   [ -z "$whole" ] || set -- --debian-machine
-  [ "$level" = all ] || set -- "$@" --after .build/test
+  [ "$level" = all ] || set -- "$@" --after .build/test --leave-out Tests/left-out-of-ci.txt
   case ${CI:-} in '' | 0 | false) ;; *) set -- "$@" --expected-skips Tests/expected-skips.txt ;; esac
 fi
 
