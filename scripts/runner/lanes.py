@@ -27,7 +27,8 @@ LANES = {
     Need.DEBIAN: Lane(Claim(0.75), tests_per_process=1),
     Need.RUNTIME: Lane(Claim(0.5, alone_in="containerd"), tests_per_process=100),
     Need.SERVERS: Lane(Claim(0.5), tests_per_process=30),
-    Need.SEEDS: Lane(Claim(1), tests_per_process=1),
+    # These have no deadline and a low priority, so they can use what two clusters leave.
+    Need.SEEDS: Lane(Claim(0.5), tests_per_process=1),
     Need.PURE: Lane(Claim(1), tests_per_process=150),
 }
 # `make test-long` overloads the machine on purpose, so that races show.
