@@ -183,6 +183,15 @@ func imports(_ text: String) -> Set<String> {
         }
     }
 
+    /// Swift takes these constants from Glibc or from CLinux, whichever another file of the same batch has used first.
+    /// Batches differ with the number of cores, and between a first build and a later one.
+    @Test func `a file that names a socket's type imports CLinux`() throws {
+        for (path, text) in try swiftFiles(["Sources", "Tests", "chaos", "bench"])
+        where text.contains("SOCK" + "_") && !path.hasPrefix("Tests/TestSupport/") {
+            #expect(imports(text).contains("CLinux"), "\(path) may fail to compile")
+        }
+    }
+
     @Test func `the tree names no machine's paths`() throws {
         for (path, text) in try swiftFiles(["Sources", "Tests", "chaos", "bench"]) {
             for word in ["/" + "root/", "/" + "work/main", "/" + "farm/"] {

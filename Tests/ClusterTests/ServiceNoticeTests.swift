@@ -1,4 +1,5 @@
 // Notices of services to systemd, or to another manager that set `NOTIFY_SOCKET`, as it receives them.
+import CLinux
 import Glibc
 import TestSupport
 import Testing

@@ -1,5 +1,6 @@
 // One member of the store as users run it, `tern kv` in a process of its own, so that a kill is a real one. It runs
 // alone or under strace, which kills it or fails its system calls at a given count.
+import CLinux
 import Glibc
 import NIOCore
 import NIOPosix

@@ -1,5 +1,6 @@
 // Requests that no correct client sends: each message with altered bytes gets a status, a refused one changes nothing,
 // and the member goes on. Garbage on the ports is dropped.
+import CLinux
 import Glibc
 import KVCore
 import KVEtcd

@@ -1,5 +1,6 @@
 // Attempts of a stranger on the peer port: garbage, frames without end, the name of another cluster, silence, replayed
 // messages. Each is refused, and the cluster goes on under the same leader in the same term.
+import CLinux
 import Glibc
 import KVCore
 import KVReplica

@@ -1,6 +1,7 @@
 // Addresses of load balancers on a real kernel: two workers and a client on one bridge, each in a namespace of its own.
 // The part of a worker that answers for the addresses runs as a process, so that it can be killed.
 import API
+import CLinux
 import Glibc
 import Logging
 import Network

@@ -1,5 +1,6 @@
 // The DNS server with real sockets on 127.0.0.1, and servers of the test's own as its upstream.
 import API
+import CLinux
 import DNSServer
 import Glibc
 import Logging

@@ -1,4 +1,5 @@
 // Passes TCP connections on to a server of loopback, as a network that is slow or breaks would.
+import CLinux
 import Glibc
 import NodeHost
 import Synchronization

@@ -1,5 +1,6 @@
 // The node's rules for IPv6 on a real kernel, beside those for IPv4: the code is the same, the headers are not.
 import API
+import CLinux
 import Glibc
 import Logging
 import Network

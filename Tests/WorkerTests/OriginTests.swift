@@ -1,5 +1,6 @@
 // Whose packets a node believes: those of a pod's own address, and those of nodes in the tunnel.
 import API
+import CLinux
 import Glibc
 import Network
 import Proxy

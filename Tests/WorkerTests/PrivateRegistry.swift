@@ -1,6 +1,7 @@
 // A registry with accounts (Debian's docker-registry) and a containerd of the tests' own, both on loopback. Pods stay
 // in the node's network, so that nothing of the machine's network is touched. Everything ends with the suite.
 import API
+import CLinux
 import Glibc
 import NIOCore
 import System

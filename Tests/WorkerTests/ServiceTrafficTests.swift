@@ -1,6 +1,7 @@
 // The proxy's table on a real kernel: connections through services, ports and policies, in namespaces of the test's
 // own.
 import API
+import CLinux
 import Glibc
 import Logging
 import Network

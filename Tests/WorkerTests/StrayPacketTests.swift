@@ -1,5 +1,6 @@
 // Packets that belong to no connection, on a real kernel: the proxy keeps them from pods, whose resets would end
 // connections of others.
+import CLinux
 import Glibc
 import Logging
 import Proxy

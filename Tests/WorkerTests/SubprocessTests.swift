@@ -1,4 +1,5 @@
 // Programs that the worker starts: what they inherit.
+import CLinux
 import Glibc
 import Testing
 import Worker

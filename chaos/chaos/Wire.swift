@@ -2,6 +2,7 @@
 // their offload header (`PACKET_VNET_HDR`), so that checksums and segments that the kernel has put off stay right.
 // Frames keep their order. It runs until it is killed.
 import ArgumentParser
+import CLinux
 import Glibc
 import Worker
 

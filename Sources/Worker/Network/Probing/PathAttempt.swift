@@ -1,6 +1,7 @@
 // One attempt to reach an address: a TCP handshake, or a UDP packet and its answer. The socket never blocks, and belongs
 // to the network namespace in which the attempt began. So an answer that is late can still be collected.
 import API
+import CLinux
 import Glibc
 
 /// Not thread-safe.

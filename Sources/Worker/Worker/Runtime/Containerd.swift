@@ -1,6 +1,7 @@
 // The settings and the process of the worker's own containerd, which `ContainerdKeeper` supervises. It runs in its own
 // session, so it and all containers survive a restart of the worker; a later worker finds it through its socket. It has
 // its own root, state directory and socket, separate from any other containerd on the machine.
+import CLinux
 import Glibc
 import Logging
 import NodeHost
