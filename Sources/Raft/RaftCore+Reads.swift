@@ -106,7 +106,7 @@ extension RaftCore {
         let context = forwardedReads.nextContext
         forwardedReads.nextContext += 1
         if !forwardedReads.waiting.isEmpty {
-            forwardedReads.sent.append(.init(context: context, ids: forwardedReads.waiting))
+            forwardedReads.sent.append(.init(context: context, ids: forwardedReads.waiting, commit: commitIndex))
         }
         forwardedReads.waiting = []
         forwardedReads.needsRetry = false

@@ -8,7 +8,9 @@ extension RaftCore {
         guard isStranger(message.from) else { return stepUnchecked(message) }
         // A peer that is the only voter in its own log accepts a non-member with a later term. Its log may be an old
         // copy from before the others joined, and as its own leader it would never notice that otherwise.
-        guard configuration.allVoters != [id] || message.term <= term else { return stepUnchecked(message) }
+        if configuration.allVoters == [id], message.term > term || leader == message.from {
+            return stepUnchecked(message)
+        }
         // Ignore a non-member's claim to lead while this peer hears from another leader.
         guard !message.isLeaderMessage || leader == message.from || !hasRecentLeader else { return }
         let before = self
@@ -31,6 +33,7 @@ extension RaftCore {
         } else if message.term < term {
             return answerOldTerm(message)
         }
+        if stopIfForked(by: message) { return }
         switch message.body {
         case .preVote, .vote, .preVoteResponse, .voteResponse, .timeoutNow: stepElection(message)
         case .append, .heartbeat, .commit, .installSnapshot: stepFollower(message)

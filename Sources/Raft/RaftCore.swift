@@ -16,6 +16,8 @@ package struct RaftCore: Sendable {
     package internal(set) var snapshot: SnapshotMetadata
     /// Set when another peer's message breaks an invariant: the shell logs it and exits; the core does nothing more.
     package internal(set) var fault: String?
+    /// Set together with `fault` if the leader has another history. The shell must then keep this peer from starting.
+    package internal(set) var fork: Fork?
 
     var role = Role.follower(FollowerState())
     var log: Log

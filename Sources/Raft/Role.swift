@@ -109,6 +109,8 @@ struct ForwardedReads: Sendable {
     struct Batch: Sendable {
         var context: UInt64
         var ids: [ReadID]
+        /// The commit index when the request was sent. No leader of the same history answers with less.
+        var commit: LogIndex
     }
     /// The reads that were not sent to the leader yet.
     var waiting: [ReadID] = []

@@ -9,6 +9,7 @@ extension ReplicaConfiguration {
     func withStoredIdentity() throws(ConfigurationError) -> ReplicaConfiguration {
         // Refuses the data of a cluster that `tern member recover` has replaced.
         try SupersededMark.throwIfPresent(dataDirectory)
+        try ForkMark.throwIfPresent(self)
         var resolved = self
         let flagsNameThisWitness = witness == id
         guard let identity = try StoreIdentity(dataDirectory) else {

@@ -331,7 +331,7 @@ extension ReplicaLoop {
             (lastRoundTripCheck, core.roundTripMilliseconds) = (now, milliseconds)
         }
         // `readCore` reads the core without copying it.
-        if let fault = readCore({ $0.fault }) { fatal("cannot go on: \(fault)") }
+        if let fault = readCore({ $0.fault }) { exit(onFault: fault) }
         if mayHaveLostItsDisk { removeNewbornMarker() }
         transport?.flush()
         stateWriter?.writeIfDue(&core)
