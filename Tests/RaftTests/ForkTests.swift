@@ -3,7 +3,7 @@ import Raft
 import Testing
 
 @Suite struct ForkTests {
-    private let (one, two, three) = (PeerID(1), PeerID(2), PeerID(3))
+    private let one = PeerID(1), two = PeerID(2), three = PeerID(3)
 
     private func cluster() -> Lab {
         var lab = Lab()
@@ -14,7 +14,7 @@ import Testing
     }
 
     private func elect(_ id: PeerID, _ lab: inout Lab) {
-        lab.with(id) { $0.campaign() }
+        for _ in 0..<100 where lab.peers[id]?.core?.leadership.role == .follower { lab.tick(id) }
         lab.settle()
         #expect(lab.peers[id]?.core?.isLeader == true)
     }
