@@ -68,7 +68,7 @@ fi
 # SwiftPM compiles every manifest and plans the build again when any variable changes, even MAKEFLAGS. So it gets only
 # those that concern the compilers, the downloads and Package.swift.
 needed='HOME|PATH|TMPDIR|CC|CXX|AR|CPATH|.*_PATH|(GIT|SSH_AUTH|SSL|CURL|PKG_CONFIG|XDG_C|SWIFT|CLANG).*|.*_(proxy|PROXY)'
-own='TERN_(STAMP|FRONTEND|TOOLCHAIN|CLANG|MODULE_TIMES|TEST_TARGETS|PLANT_MISTAKES|STATIC_RESOURCES)'
+own='TERN_(STAMP|FRONTEND|TOOLCHAIN|CLANG|MODULE_TIMES|TEST_TARGETS|WHOLE_MODULES|PLANT_MISTAKES|STATIC_RESOURCES)'
 for name in $(env | sed -n 's/^\([A-Za-z_][A-Za-z0-9_]*\)=.*/\1/p' | grep -vxE "$needed|$own"); do
   unwanted="${unwanted:-} -u $name"
 done

@@ -35,6 +35,7 @@ trap 'exit 1' INT TERM
 
 mkdir -p .build
 export TERN_TEST_TARGETS=
+[ -z "$whole" ] || export TERN_WHOLE_MODULES=1
 build() {
   sh scripts/compile.sh .build/test-build.log $kind "$@"
   [ $kind = release ] || awk '$2 + $3 >= 10 { printf "%s%s %d", count++ ? ", " : "CPU seconds: ", $1, $2 + $3 }
@@ -48,8 +49,9 @@ if [ "$level" = short ]; then
   results=.build/test
   if [ -n "$whole" ]; then
     TERN_TEST_TARGETS=$(basename -a Tests/*Tests | grep -vxFf Tests/left-out.txt | xargs)
-    build --product tern
+    # The program's last modules compile one after another, so the tests come first and use the other cores.
     build --product ternPackageTests
+    build --product tern
     set -- --leave-out Tests/left-out.txt
   else build --build-tests; fi
 else
