@@ -152,6 +152,8 @@ extension ClusterTests {
         }
         try cluster.tern("kill", try #require(workers.first))
         try await cluster.eventually("an answer of the other worker") { try answers() && link() != first }
+        let move = "Node \(workers.first == "w1" ? "w2" : "w1") took the load balancer's address \(try address())."
+        try await cluster.eventually("the move in the history") { try cluster.tern("history").contains(move) }
         try cluster.tern("start", try #require(workers.first))
         try cluster.kubectl("wait", "--for=condition=Ready", "node", "--all", "--timeout=60s")
         try cluster.kubectl("delete", "service,deployment", "front")

@@ -262,6 +262,20 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
         #expect(entries.map(\.message) == ["Node w1 made a repair: ip_forward"])
         #expect(entries.first?.count == 2 && entries.first?.time == start)
     }
+
+    @Test func `a load balancer's move is recorded once by all leaders, with the worker's time`() throws {
+        var store = Store()
+        let address: IPAddress = try #require(IPAddress("fd00::9"))
+        let moves: [NodeIncident] = [("w1", "5"), ("x", "7")].compactMap { (node: String, revision: String) in
+            var event: JSON = BalancerMove.event(address, to: node, at: start)
+            event["metadata", "resourceVersion"] = .string(revision)
+            return NodeIncident(move: event, now: start + minute)
+        }
+        store.lead { $0.observe(nodes: nodes(.ready), now: start) }
+        for _ in 0..<2 { store.lead { $0.observe(moves: moves, now: start + minute) } }
+        let message: String = "Node w1 took the load balancer's address fd00::9."
+        #expect(store.history.entries(now: start) == [HistoryEntry(.balancerMoved, "fd00::9", at: start, message)])
+    }
 }
 
 @Suite struct HistoryFindingTests {

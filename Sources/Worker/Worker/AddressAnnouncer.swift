@@ -26,6 +26,7 @@ package struct AnnouncedAddresses: Hashable, Sendable {
 }
 
 package final class AddressAnnouncer: Sendable {
+    let taken: TakenAddresses = TakenAddresses()
     private let mailbox: Mailbox
     private let nodeAddress: IPAddress
     private let logger: Logger
@@ -44,7 +45,7 @@ package final class AddressAnnouncer: Sendable {
 
     /// Starts the thread, which works in the caller's network namespace.
     package func start() throws(WorkerError) {
-        let loop = Unmanaged.passRetained(AnnouncerLoop(mailbox, nodeAddress, logger))
+        let loop = Unmanaged.passRetained(AnnouncerLoop(mailbox, taken, nodeAddress, logger))
         var thread = pthread_t()
         let code = pthread_create(
             &thread, nil,
@@ -141,6 +142,7 @@ private final class AnnouncerLoop {
     private let mailbox: Mailbox
     private let nodeAddress: IPAddress
     private let logger: Logger
+    private let taken: TakenAddresses
     private var networks: [NetworkDevice: Network] = [:]
     private var currentAddresses = AnnouncedAddresses()
     /// In milliseconds of the monotonic clock, like all times in this class.
@@ -151,8 +153,8 @@ private final class AnnouncerLoop {
     /// has been reported.
     private var conflicts: [IPAddress: Int64?] = [:]
 
-    init(_ mailbox: Mailbox, _ nodeAddress: IPAddress, _ logger: Logger) {
-        (self.mailbox, self.nodeAddress, self.logger) = (mailbox, nodeAddress, logger)
+    init(_ mailbox: Mailbox, _ taken: TakenAddresses, _ nodeAddress: IPAddress, _ logger: Logger) {
+        (self.mailbox, self.taken, self.nodeAddress, self.logger) = (mailbox, taken, nodeAddress, logger)
     }
 
     func run() {
@@ -234,10 +236,12 @@ private final class AnnouncerLoop {
         }
         for address in actions.taken {
             setListening(true, for: address, on: network)
+            taken.note(address, isHeld: true)
             logger.notice("load balancers: this node answers for \(address)")
         }
         for address in actions.released {
             setListening(false, for: address, on: network)
+            taken.note(address, isHeld: false)
             logger.notice("load balancers: another node answers for \(address)")
         }
     }

@@ -157,6 +157,9 @@ package final class WorkerNode: Sendable {
                 }
                 group.addTask { try await self.services.run(healthChecks) }
                 group.addTask { try await self.upkeep.run() }
+                if let taken = announcer?.taken {
+                    group.addTask { try await taken.keepReporting(self.configuration.name, self.client, self.logger) }
+                }
                 group.addTask { await self.firewallAgent.run() }
                 group.addTask { await self.nameServerWatch.run() }
                 if let containerd { group.addTask { await containerd.run() } }

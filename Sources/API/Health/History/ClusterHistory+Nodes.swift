@@ -1,5 +1,5 @@
-// Derives the entries about workers: lost and returned nodes, their versions, evictions and repairs. Evictions and
-// repairs are writes to the store, so their revisions tell each leader which ones the history has. No I/O.
+// Derives the entries about workers: lost and returned nodes, their versions, evictions, repairs and taken addresses.
+// The last three are writes to the store, so their revisions tell each leader which ones the history has. No I/O.
 import API
 
 package struct NodeSighting: Sendable {
@@ -22,24 +22,40 @@ package struct NodeSighting: Sendable {
 /// A write to the store that gives an entry.
 package struct NodeIncident: Sendable {
     package let revision: Int64
+    let node: String
     let entry: HistoryEntry
 
     package init(evicted pod: String, from node: String, isFenced: Bool, revision: Int64, now: Int64) {
-        self.revision = revision
+        (self.revision, self.node) = (revision, node)
         let how: String = isFenced ? "fenced and taken" : "evicted"
         entry = HistoryEntry(.eviction, node, at: now, "Pod \(pod) was \(how) from \(node).")
     }
 
-    /// nil unless the Event reports a repair on a Node. Its time comes from the node's clock, and counts only if it is
-    /// within the last day.
+    /// nil unless the Event reports a repair on a Node.
     package init?(repair event: JSON, now: Int64) {
-        guard event["reason"]?.string == "Repaired", event["involvedObject", "kind"]?.string == "Node",
+        self.init(event, reason: "Repaired", now: now) { (node: String, time: Int64) -> HistoryEntry in
+            HistoryEntry(.repair, node, at: time, "Node \(node) made a repair: \(event["message"]?.string ?? "")")
+        }
+    }
+
+    /// nil unless the Event is a `BalancerMove`.
+    package init?(move event: JSON, now: Int64) {
+        guard let text = event["metadata", "annotations", BalancerMove.addressAnnotation]?.string,
+            let address = IPAddress(text)?.description
+        else { return nil }
+        self.init(event, reason: BalancerMove.reason, now: now) { (node: String, time: Int64) -> HistoryEntry in
+            HistoryEntry(.balancerMoved, address, at: time, "Node \(node) took the load balancer's address \(address).")
+        }
+    }
+
+    /// The Event's time comes from the node's clock, and counts only if it is within the last day.
+    private init?(_ event: JSON, reason: String, now: Int64, entry: (String, Int64) -> HistoryEntry) {
+        guard event["reason"]?.string == reason, event["involvedObject", "kind"]?.string == "Node",
             let node = event["involvedObject", "name"]?.string, let revision = Int64(event.resourceVersion)
         else { return nil }
         let reported: Int64 = event["lastTimestamp"]?.string.flatMap(Timestamp.milliseconds) ?? now
-        let time: Int64 = (now - 86_400_000...now).contains(reported) ? reported : now
-        self.revision = revision
-        entry = HistoryEntry(.repair, node, at: time, "Node \(node) made a repair: \(event["message"]?.string ?? "")")
+        (self.revision, self.node) = (revision, node)
+        self.entry = entry(node, (now - 86_400_000...now).contains(reported) ? reported : now)
     }
 }
 
@@ -83,11 +99,14 @@ extension ClusterHistory {
     /// `repairs` may include recorded ones. A repair counts only for a node that the history follows.
     package mutating func observe(repairs: [NodeIncident], now: Int64) {
         guard !repairs.isEmpty else { return }
-        let known: Set<String> = Set(
-            names(in: .nodes).map { HistoryEntry.shown($0, bytesMax: HistoryEntry.subjectBytesMax) })
-        let counted: [NodeIncident] = repairs.filter { known.contains($0.entry.subject) }
-        let revision: Int64 = add(counted, after: marks.repairRevision, now: now)
-        marks.repairRevision = revision
+        marks.repairRevision = add(
+            repairs.filter { self[.nodes, $0.node] != nil }, after: marks.repairRevision, now: now)
+    }
+
+    /// The same for the moves of load balancers' addresses.
+    package mutating func observe(moves: [NodeIncident], now: Int64) {
+        guard !moves.isEmpty else { return }
+        marks.moveRevision = add(moves.filter { self[.nodes, $0.node] != nil }, after: marks.moveRevision, now: now)
     }
 
     /// Returns the last revision that the history now has.

@@ -132,6 +132,7 @@ package struct HistoryMarks: Hashable, Sendable {
     var term: Int64 = 0
     var evictionRevision: Int64 = 0
     var repairRevision: Int64 = 0
+    var moveRevision: Int64 = 0
     /// The master that held the shared address last.
     var holder: String = ""
     /// For each master, the end of the last of its episodes that was considered.
@@ -144,6 +145,7 @@ package struct HistoryMarks: Hashable, Sendable {
         term = tree["term"]?.int ?? 0
         evictionRevision = tree["evictionRevision"]?.int ?? 0
         repairRevision = tree["repairRevision"]?.int ?? 0
+        moveRevision = tree["moveRevision"]?.int ?? 0
         holder = tree["holder"]?.string ?? ""
         for member in tree["episodes"]?.object?.members ?? [] { episodes[member.key] = member.value.int }
     }
@@ -153,7 +155,8 @@ package struct HistoryMarks: Hashable, Sendable {
         for (master, end) in episodes.sorted(by: { $0.key < $1.key }) { ends[master] = .int(end) }
         return [
             "cluster": .string(cluster), "term": .int(term), "evictionRevision": .int(evictionRevision),
-            "repairRevision": .int(repairRevision), "holder": .string(holder), "episodes": ends
+            "repairRevision": .int(repairRevision), "moveRevision": .int(moveRevision), "holder": .string(holder),
+            "episodes": ends
         ]
     }
 }

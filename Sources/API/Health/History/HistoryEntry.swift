@@ -12,6 +12,7 @@ package struct HistoryEntry: Hashable, Sendable {
         case masterLost = "master-lost"
         case masterBack = "master-back"
         case addressMoved = "address-moved"
+        case balancerMoved = "balancer-moved"
         case nodeLost = "node-lost"
         case eviction
         case nodeBack = "node-back"

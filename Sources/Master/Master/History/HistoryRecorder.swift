@@ -18,18 +18,19 @@ struct HistoryRecorder {
     private static let roundsPerRetry: Int = 5
     /// A master that has just started may not have had the time to find what the history has as open.
     private static let verdictDelay: Duration = .seconds(30)
-    /// Beyond so many unrecorded Events of repairs, the oldest are dropped.
-    private static let repairsMax: Int = 4096
+    /// Beyond so many unrecorded Events of one reason, the oldest are dropped.
+    private static let incidentsMax: Int = 4096
 
-    private final class Repairs: Sendable {
+    private final class Incidents: Sendable {
         let waiting: Mutex<[NodeIncident]> = Mutex([])
 
-        func add(_ new: [NodeIncident]) { waiting.withLock { $0 = ($0 + new).suffix(HistoryRecorder.repairsMax) } }
+        func add(_ new: [NodeIncident]) { waiting.withLock { $0 = ($0 + new).suffix(HistoryRecorder.incidentsMax) } }
     }
 
     private let master: HistoryTask
     private let term: LeaderTerm
-    private let repairs: Repairs = Repairs()
+    private let repairs: Incidents = Incidents()
+    private let moves: Incidents = Incidents()
     private var history: ClusterHistory
     private var contacts: ContactWatch = ContactWatch()
     private var round: Int = 0
@@ -54,10 +55,15 @@ struct HistoryRecorder {
         let cluster: String = String(master.replica.configuration.clusterID, radix: 16)
         history.begin(cluster: cluster, term: termNumber, now: HistoryStore.now)
         let areCachesCurrent: Flag = Flag()
-        let sources: Task<Void, Never> = Task { [caches = master.surroundings.caches, client = term.client, repairs] in
+        let sources: Task<Void, Never> = Task {
+            [caches = master.surroundings.caches, client = term.client, repairs, moves] in
             await client.bringUpToDate([caches.nodes.copy, caches.pods.copy])
             areCachesCurrent.isSet.store(true, ordering: .releasing)
-            await Self.follow(repairs, client)
+            async let moving: Void = Self.follow(BalancerMove.reason, into: moves, client) {
+                NodeIncident(move: $0, now: HistoryStore.now)
+            }
+            await Self.follow("Repaired", into: repairs, client) { NodeIncident(repair: $0, now: HistoryStore.now) }
+            await moving
         }
         defer { sources.cancel() }
         while true {
@@ -161,6 +167,7 @@ struct HistoryRecorder {
             history.observe(nodes: caches.nodes.all.map(Self.sighting), now: now)
         }
         history.observe(repairs: repairs.waiting.withLock { exchange(&$0, with: []) }, now: now)
+        history.observe(moves: moves.waiting.withLock { exchange(&$0, with: []) }, now: now)
         let evictions: [NodeIncident] = news.hasEvictions || !hasReadCaches ? master.observer.evictions : []
         history.observe(evictions: evictions, complete: podRevision, now: now)
         podRevision = Int64(clamping: caches.pods.revision)
@@ -184,14 +191,16 @@ struct HistoryRecorder {
     }
 
     /// Events stay for an hour, so a new leader finds those that its predecessor did not record.
-    private static func follow(_ repairs: Repairs, _ client: any ObjectClient) async {
-        let scope = InformerScope(.events, namespace: "default", fieldSelector: "reason=Repaired")
-        let read: @Sendable (JSON) -> NodeIncident? = { NodeIncident(repair: $0, now: HistoryStore.now) }
+    private static func follow(
+        _ reason: String, into queue: Incidents, _ client: any ObjectClient,
+        read: @escaping @Sendable (JSON) -> NodeIncident?
+    ) async {
+        let scope = InformerScope(.events, namespace: "default", fieldSelector: "reason=\(reason)")
         let follower = Follower(client, scope, item: read) { (event: FollowerEvent<NodeIncident>) in
             switch event {
-            case .listed(let incidents, _): repairs.add(incidents)
+            case .listed(let incidents, _): queue.add(incidents)
             case .changed(.added(let object)), .changed(.modified(let object)):
-                if let incident = read(object) { repairs.add([incident]) }
+                if let incident = read(object) { queue.add([incident]) }
             // The follower itself reports a failure that lasts.
             case .changed(.deleted), .changed(.bookmark), .failed: break
             }
