@@ -26,6 +26,12 @@ ask() { # NAME: what the Service answers to a program on this machine
 for name in one two three; do eventually 20 ask $name; done
 everywhere tern doctor
 
+step "a master is stopped: the commands on its machine ask the others"
+on three systemctl stop tern-master
+eventually 20 on three sh -c 'tern status && tern history && tern doctor | grep "verdict: at risk"'
+on three systemctl start tern-master
+eventually 60 on three tern doctor
+
 step "a machine loses its power: the cluster takes writes, its Service answers"
 power_off one
 server=two

@@ -5,6 +5,8 @@ import APIClient
 import ArgumentParser
 import Glibc
 import Health
+import KVReplica
+import Master
 import NIOCore
 import NetBalancer
 import NetHTTP
@@ -107,7 +109,7 @@ struct DoctorCommand: AsyncParsableCommand {
             try layout.enterNetwork()
             connection = try layout.connectToMasters()
         } else if let (directory, servers) = installedCluster(master) {
-            connection = try await Self.connectToReadyMaster(directory, servers)
+            connection = try await MasterSearch(servers, identity: directory).open()
         } else {
             throw CommandFailure("this machine has no master: run this on one, or give --pki-dir and --server")
         }
@@ -182,7 +184,9 @@ struct DoctorCommand: AsyncParsableCommand {
     private func checkCluster(
         _ directory: String, _ servers: [String], at place: RunEnvironment = .machines
     ) async throws -> ClusterReport {
-        let connection = try await Self.connectToReadyMaster(directory, servers)
+        var search = try await MasterSearch(servers, identity: directory)
+        if search.silence != nil { try await search.ask(try recordedServers()) }
+        let connection = try search.open()
         let now = Timestamp.nowSeconds()
         let caExpiry = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
         let authority: Finding = Diagnosis.certificate(
@@ -193,8 +197,12 @@ struct DoctorCommand: AsyncParsableCommand {
             return ([authority], .failing)
         }
         let masters: [MasterFacts]
-        do { masters = try await connection.masterFacts(identity: directory) } catch {
-            var explanation: Finding = try await explainUnresponsiveMasters(of: servers, connection, error)
+        do {
+            if let silence = search.silence { throw silence }
+            masters = try await connection.masterFacts(identity: directory)
+        } catch {
+            var explanation: Finding = try await explainUnresponsiveMasters(
+                of: search.servers, connection, search.silence)
             if place == .development { explanation.remedy = "tern heal; the masters' logs are in .tern/log" }
             await connection.client.shutdown()
             return ([authority, explanation], .failing)
@@ -253,26 +261,21 @@ struct DoctorCommand: AsyncParsableCommand {
             + Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
     }
 
-    /// A client of the first master that is ready, so that one bad master does not speak for all; else of all.
-    private static func connectToReadyMaster(
-        _ directory: String, _ servers: [String]
-    ) async throws -> ClusterAccess.Connection {
-        for server in servers where servers.count > 1 {
-            let connection: ClusterAccess.Connection = try ClusterAccess(identity: directory, servers: [server]).open()
-            // The check of each master reports the failure.
-            let isReady: Bool
-            do { isReady = try await connection.client.raw("GET", "/readyz").status == 200 } catch { isReady = false }
-            if isReady { return connection }
-            await connection.client.shutdown()
-        }
-        return try ClusterAccess(identity: directory, servers: servers).open()
+    /// The other masters that this machine's master has recorded. They tell about the cluster while it is down.
+    private func recordedServers() throws -> [String] {
+        guard pkiDir == nil, server == nil, let own = try machine.settings(.master).map({ InstalledMaster($0) }),
+            try MachineAddress.problem(ofMaster: own.host) == nil
+        else { return [] }
+        let hosts: [String] = try ClusterRecord(own.identity)?.members.map(\.host) ?? []
+        return hosts.filter { $0 != own.host }.map { "\($0.bracketed):\(own.port)" }
     }
 
     /// Explains why no master reports its state, from `/readyz` if a master still answers there.
     private func explainUnresponsiveMasters(
-        of servers: [String], _ connection: ClusterAccess.Connection, _ error: any Error
+        of servers: [String], _ connection: ClusterAccess.Connection, _ silence: StatusError?
     ) async throws -> Finding {
         do throws(StatusError) {
+            if let silence { throw silence }
             let response = try await connection.client.raw("GET", "/readyz")
             let date: String = response.header("date") ?? ""
             if let clock = ClockDifference(date: date, now: Timestamp.nowSeconds())?.trouble {

@@ -38,7 +38,7 @@ struct HistoryCommand: AsyncParsableCommand {
     }
 
     private func newestAnswer() async throws -> HistoryAnswer {
-        let (clients, masters) = try await MasterClients.current()
+        let (clients, masters) = try await MasterClients.current(needsOwnMaster: false)
         let target: String = HistoryAnswer.path + (since.map { "?since=\($0.milliseconds)ms" } ?? "")
         var responses: [JSON] = []
         for _ in 0..<Self.attemptsMax {

@@ -6,6 +6,7 @@ import APIClient
 import ArgumentParser
 import Glibc
 import Health
+import KVReplica
 import Logging
 import Master
 import NIOCore
@@ -34,6 +35,15 @@ struct MastersReport {
 
     static func current() async throws -> MastersReport {
         let (clients, masters) = try await MasterClients.current()
+        return await collect(clients, masters)
+    }
+
+    /// For the verdict. Neither busy masters nor the death of this machine's own mean that the cluster has stopped.
+    static func thorough() async throws -> MastersReport {
+        var (clients, masters) = try await MasterClients.current(needsOwnMaster: false)
+        let report: MastersReport = await collect(clients, masters)
+        if report.leader != nil { return report }
+        clients.timeout = .seconds(3)
         return await collect(clients, masters)
     }
 
@@ -73,6 +83,7 @@ struct MastersReport {
 struct MasterClients: Sendable {
     private let http: HTTPClient
     private let port: Int
+    var timeout: TimeAmount = .seconds(1)
 
     init(_ layout: Layout) throws {
         try layout.enterNetwork()
@@ -82,18 +93,22 @@ struct MasterClients: Sendable {
                 identity: try AdministratorFiles(layout).identity()), port: layout.apiPort)
     }
 
-    /// The clients for the development cluster or, without one, for this machine's cluster.
-    static func current() async throws -> (clients: MasterClients, masters: [Host]) {
+    /// The clients for the development cluster or, without one, for this machine's cluster. Unless
+    /// `needsOwnMaster`, the members that a silent master has recorded stand in for its answer.
+    static func current(needsOwnMaster: Bool = true) async throws -> (clients: MasterClients, masters: [Host]) {
         if let layout = try Layout.current(unlessInstalled: .master) {
             return (try MasterClients(layout), layout.masters)
         }
         guard let master = try InstalledMaster.current() else { throw CommandFailure("this machine has no master") }
         try requireRoot("to read the cluster's identity")
         let connection = try master.open()
-        let members: [StoreMember]
-        do { members = try await connection.members() } catch {
-            guard let (trouble, remedy) = try MachineAddress.problem(ofMaster: master.host) else { throw error }
-            throw CommandFailure("\(trouble): \(remedy)")
+        let members: [(name: String, host: String)]
+        do { members = try await connection.members().map { ($0.name, $0.host) } } catch {
+            if let (trouble, remedy) = try MachineAddress.problem(ofMaster: master.host) {
+                throw CommandFailure("\(trouble): \(remedy)")
+            }
+            guard !needsOwnMaster, let record = try ClusterRecord(master.identity) else { throw error }
+            members = record.members.map { ($0.name, $0.host) }
         }
         await connection.client.shutdown()
         let identity = try ClusterIdentity(existing: master.identity)
@@ -116,12 +131,12 @@ struct MasterClients: Sendable {
         self.port = port
     }
 
-    /// Sends a request to a master; nil if it does not answer with JSON within a second.
+    /// Sends a request to a master; nil if it does not answer with JSON within `timeout`.
     func call(_ method: String, _ host: Host, _ target: String) async -> JSON? {
         let endpoint = HTTPEndpoint(host: host.address, port: port, isSecure: true)
         do {
             let response = try await http.send(
-                HTTPClientRequest(method: method, endpoint: endpoint, target: target, timeout: .seconds(1)))
+                HTTPClientRequest(method: method, endpoint: endpoint, target: target, timeout: timeout))
             return try JSON.parse(Array(response.body.readableBytesView))
         } catch {
             return nil
@@ -163,7 +178,7 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         // The development cluster's hosts and paths; nil if there is only this machine's own master.
         let layout = try Layout.current(unlessInstalled: .master)
-        let report = try await MastersReport.current()
+        let report = try await MastersReport.thorough()
         var isRunningByHost: [String: Bool] = [:]
         // A master on another machine counts as running if it responds.
         for (host, status) in report.statuses { isRunningByHost[host.name] = status != nil }
