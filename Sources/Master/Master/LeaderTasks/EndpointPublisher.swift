@@ -13,6 +13,7 @@ struct EndpointPublisher: Sendable {
     private static let period: Duration = .seconds(2)
     private static let timeout: TimeAmount = .seconds(3)
     /// An unchanged list is compared with the stored objects once in so many rounds, in case a user has edited them.
+    /// While every master is listed, ready and linked, the rounds between do nothing.
     private static let roundsPerRepair: Int = 5
     /// A master with a full store or a stuck controller still answers requests.
     private static let probeTarget: String = "/readyz?exclude=storage-space&exclude=loops"
@@ -30,16 +31,20 @@ struct EndpointPublisher: Sendable {
         var masters: ServingMasters?
         var published: [String]?
         var (rounds, isShutOut): (Int, Bool) = (0, false)
+        var ready: [String] = []
         while !Task.isCancelled {
             do throws(StatusError) {
                 var current: ServingMasters = if let masters { masters } else { try await storedMasters() }
                 let (before, candidates): ([String], [ReplicaMember]) = (current.addresses, self.candidates)
                 var probes: [String: ServingMasters.Probe] = await probe(candidates)
-                if isShutOut || rounds % Self.roundsPerRepair == 1 { isShutOut = await isUnreachedByOthers() }
+                if isShutOut || (rounds > 0 && rounds % Self.roundsPerRepair == 0) {
+                    isShutOut = await isUnreachedByOthers()
+                }
                 if isShutOut, let own = candidates.first(where: { $0.id == replica.configuration.id }) {
                     probes[own.host] = .unready
                 }
                 current.record(probes)
+                ready = probes.filter { $0.value == .ready }.keys.sorted()
                 guard !Task.isCancelled else { return }
                 masters = current
                 if current.addresses != published || rounds % Self.roundsPerRepair == 0 {
@@ -51,9 +56,18 @@ struct EndpointPublisher: Sendable {
             } catch {
                 if !Task.isCancelled { logger.warning("failed to update the endpoints of the API: \(error)") }
             }
-            rounds += 1
-            do { try await Task.sleep(for: Self.period) } catch { return }
+            repeat {
+                rounds += 1
+                do { try await Task.sleep(for: Self.period) } catch { return }
+            } while rounds % Self.roundsPerRepair != 0 && published == ready && areAllLinked(ready)
         }
+    }
+
+    /// Whether these are the addresses of all candidates, and the store has a link to each.
+    private func areAllLinked(_ addresses: [String]) -> Bool {
+        let members: [ReplicaMember] = candidates
+        return members.map(\.host).sorted() == addresses
+            && members.allSatisfy { replica.metrics.peer($0.id)?.isLinked != false }
     }
 
     private func storedMasters() async throws(StatusError) -> ServingMasters {
