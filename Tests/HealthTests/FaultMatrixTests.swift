@@ -40,6 +40,7 @@ struct FaultMatrixTests {
             scene.setVital("unready", "it reaches no leader", on: "m1")
         },
         Fault("API port blocked", "master-api-blocked m2") { $0.statuses["m2"] = nil },
+        Fault("API hangs", "master-api-slow m2", seconds: 21) { ($0.statuses["m2"], $0.port) = (nil, .open) },
         Fault("followers cut apart", "link-down m2,m3") { scene in
             scene.set(MasterTrial(.link, target: "m3", .failed("silent")), on: "m2")
             scene.set(MasterTrial(.link, target: "m2", .failed("silent")), on: "m3")
@@ -69,7 +70,9 @@ struct FaultMatrixTests {
         .vital("authorityEnd", 1_705_000_000, "authority-expires cluster")
     ]
     private static let fields: [Fault] = [
-        .field("loops", [["loop": "scheduler", "object": "a/b", "state": "stalled"]], "loop-stuck scheduler"),
+        Fault("stuck loop", "loop-stuck scheduler@m2") {
+            $0.statuses["m2"]?["loops"] = [["loop": "scheduler", "object": "a/b", "state": "stalled"]]
+        },
         .field("offsite", ["state": "failed"], "backup-failed cluster"),
         .field("offsite", ["state": "missing"], "backup-missing cluster"),
         .field("offsite", ["state": "paused"], "backup-paused cluster"), .field("offsite", .null, "no-backups cluster"),

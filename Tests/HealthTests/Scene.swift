@@ -12,6 +12,8 @@ struct Scene {
     var nodes: [String: JSON] = [:]
     var mastersAge: Duration = .zero
     var nodesAge: Duration = .zero
+    /// The API port of each silent master.
+    var port: MasterEvidence.Port? = .unreachable
 
     init(masters: [String] = ["m1", "m2", "m3"], nodes: [String] = ["w1", "w2"]) {
         self.masters = masters
@@ -32,12 +34,15 @@ struct Scene {
         }
     }
 
-    mutating func set(_ type: String, _ status: String, on node: String, at time: String = "2023-01-01T00:00:00Z") {
+    mutating func set(
+        _ type: String, _ status: String, on node: String, at time: String = "2023-01-01T00:00:00Z",
+        message: String = "the cause"
+    ) {
         let others: [JSON] = (nodes[node]?["status", "conditions"]?.elements ?? []).filter {
             $0["type"]?.string != type
         }
         let condition: JSON = [
-            "type": .string(type), "status": .string(status), "message": "the cause",
+            "type": .string(type), "status": .string(status), "message": .string(message),
             "lastTransitionTime": .string(time)
         ]
         nodes[node]?["status", "conditions"] = .array(others + [condition])
@@ -71,7 +76,7 @@ struct Scene {
         let reports: [MasterEvidence] = masters.map { name in
             MasterEvidence(
                 name: name, host: "\(name).example", isVoter: !learners.contains(name),
-                report: statuses[name].map { MasterReport(status: $0) })
+                report: statuses[name].map { MasterReport(status: $0) }, port: port)
         }
         var evidence = HealthEvidence(masters: reports, nodes: all, remedies: Remedies(isDevelopment: false))
         evidence.mastersAge = mastersAge

@@ -48,7 +48,9 @@ package struct AcceptedFindings: Hashable, Sendable {
 
     package func covers(_ finding: HealthFinding) -> Bool {
         guard FindingName(rawValue: finding.name)?.canBeAccepted != false else { return false }
-        return all.contains { $0.name == finding.name && [Self.everySubject, finding.subject].contains($0.subject) }
+        return all.contains {
+            $0.name == finding.name && [Self.everySubject, finding.subject, finding.part].contains($0.subject)
+        }
     }
 
     /// Without a subject, it accepts the finding for all.

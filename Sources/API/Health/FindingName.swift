@@ -8,6 +8,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case noMajority = "no-majority"
     case masterDown = "master-down"
     case masterAPIBlocked = "master-api-blocked"
+    case masterAPISlow = "master-api-slow"
     case masterNotReady = "master-not-ready"
     case masterOutdated = "master-outdated"
     case masterLearner = "master-learner"
@@ -57,7 +58,8 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .verdictMissing, .evidenceOld: .verdict
         case .noMajority: .leader
         case .singleMaster, .twoMasters: .masters
-        case .masterDown, .masterAPIBlocked, .masterNotReady, .masterOutdated, .masterLearner, .masterSafeMode,
+        case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
+            .masterSafeMode,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .linkDown, .cannotTakeAddress, .cannotBackUp:
             .master
@@ -80,6 +82,9 @@ package enum FindingName: String, CaseIterable, Sendable {
         default: .atRisk
         }
     }
+
+    /// One of the reasons why a master does not answer.
+    var isSilence: Bool { [.masterDown, .masterAPIBlocked, .masterAPISlow].contains(self) }
 
     /// The cluster refuses writes.
     package var stopsWrites: Bool { [.noMajority, .storeFull, .storeUndecided].contains(self) }
@@ -115,6 +120,8 @@ package enum FindingName: String, CaseIterable, Sendable {
             .seconds(2)
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
+        // A busy master answers late for a while, and one that starts opens its store before its API.
+        case .masterAPISlow: .seconds(20)
         default: .seconds(6)
         }
     }

@@ -24,14 +24,19 @@ package struct HealthEvidence: Sendable {
 }
 
 package struct MasterEvidence: Sendable {
+    /// The result of a bare connection to the API port. The kernel answers it, however busy the master is.
+    package enum Port: Sendable { case open, closed, unreachable }
+
     package var name: String
     package var host: String
     package var isVoter: Bool
     /// Nil if the master did not answer.
     package var report: MasterReport?
+    /// Nil if it was not tried.
+    package var port: Port?
 
-    package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?) {
-        (self.name, self.host, self.isVoter, self.report) = (name, host, isVoter, report)
+    package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?, port: Port? = nil) {
+        (self.name, self.host, self.isVoter, self.report, self.port) = (name, host, isVoter, report, port)
     }
 }
 

@@ -4,6 +4,7 @@ import API
 extension HealthRules {
     private static let mebibyte: Int64 = 1 << 20
     private static let slowSyncSeconds: Double = 0.5
+    private static let hungSyncSeconds: Double = 5
     /// A master needs this much free memory, or as much as its state: to catch up, it builds a second copy.
     private static let memoryRoomBytesMin: Int64 = 32 << 20
     /// The lifetime of the certificates that a master issues for itself at its start, and the notice before their end.
@@ -23,28 +24,48 @@ extension HealthRules {
         }
     }
 
-    /// A master whose store still talks to the others runs, so a restart would not help.
-    private func silence(of master: MasterEvidence) -> Symptom {
-        if answers.contains(where: { $0.report.link(to: master.name) == .passed }) {
+    /// Whether the store of this member talks to a master that answers.
+    func isHeard(_ name: String) -> Bool { answers.contains { $0.report.link(to: name) == .passed } }
+
+    /// The masters that did not reach this one's API port in their last round.
+    func missing(_ name: String) -> [String] {
+        answers.filter { $0.report.vitals?.unreached.contains(name) == true }.map(\.master.name)
+    }
+
+    /// The master runs, because its store talks to the others.
+    private func silence(ofRunning master: MasterEvidence) -> Symptom {
+        let port: MasterEvidence.Port = master.port ?? (missing(master.name).isEmpty ? .open : .unreachable)
+        guard port == .open else {
             return Symptom(
                 .masterAPIBlocked, master.name, "the API of \(master.host) does not answer, although its store does",
-                remedy: remedies.open(Self.apiPort, of: master.name, to: "the other machines"))
+                remedy: remedies.open(Self.apiPort, of: master.name, to: "the other machines"),
+                patience: port == .closed ? FindingName.masterAPISlow.patience : nil)
         }
+        return Symptom(
+            .masterAPISlow, master.name, "the API of \(master.host) does not answer in time",
+            remedy: "give its machine less to do; else "
+                + remedies.restart(.master, name: master.name, address: master.host))
+    }
+
+    private func silence(of master: MasterEvidence) -> Symptom {
+        if isHeard(master.name) { return silence(ofRunning: master) }
         return Symptom(
             .masterDown, master.name, "\(master.host) does not answer",
             remedy: remedies.bringBack(
                 .master, name: master.name, address: master.host,
-                ifLost: "a master that lost its machine: tern join --replace ..."))
+                ifLost: "a master that lost its machine: tern join --replace ..."),
+            patience: master.isVoter ? nil : FindingName.masterLearner.patience)
     }
 
     /// The master answers this observer, but not every other master.
     private func blockage(of master: MasterEvidence) -> Symptom? {
-        let others: String = answers.filter { $0.report.vitals?.unreached.contains(master.name) == true }
-            .map(\.master.name).joined(separator: ", ")
-        guard !others.isEmpty else { return nil }
-        return Symptom(
+        let others: String = missing(master.name).joined(separator: ", ")
+        guard !others.isEmpty, !isOneLook else { return nil }
+        var symptom = Symptom(
             .masterAPIBlocked, master.name, "the API of \(master.host) does not answer \(others)",
             remedy: remedies.open(Self.apiPort, of: master.name, to: others))
+        symptom.isHearsay = true
+        return symptom
     }
 
     /// The masters that answer, and from which `report` gets no messages.
@@ -152,8 +173,7 @@ extension HealthRules {
         answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
             report.trials.compactMap { (trial: MasterTrial) -> Symptom? in
                 guard trial.kind == .link, case .failed(let failure) = trial.outcome else { return nil }
-                let isHeard: Bool = answers.contains { $0.report.link(to: trial.target) == .passed }
-                if isSilent(trial.target), !isHeard { return nil }
+                if isSilent(trial.target), !isHeard(trial.target) { return nil }
                 return Symptom(
                     .linkDown, [master.name, trial.target].sorted().joined(separator: ","),
                     "on \(master.name), \(failure)",
@@ -200,7 +220,8 @@ extension HealthRules {
         answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
             report.stalledLoops.map {
                 Symptom(
-                    .loopStuck, $0.loop, "it stands still on \($0.object): \($0.reason), on \(master.name)",
+                    .loopStuck, "\($0.loop)@\(master.name)",
+                    "it stands still on \($0.object): \($0.reason), on \(master.name)",
                     remedy: "wait: its master gives way after --stall-timeout; sooner: "
                         + remedies.restart(.master, name: master.name, address: master.host))
             }
@@ -216,7 +237,18 @@ extension HealthRules {
         return [Symptom(count == 1 ? .singleMaster : .twoMasters, Self.cluster, text, remedy: remedies.addMaster)]
     }
 
+    /// A master whose disk hangs may go on leading or following, but it stores no write.
+    private var hungMajority: [Symptom] {
+        let voters: [MasterEvidence] = evidence.masters.filter(\.isVoter)
+        let hung: [String] = voters.filter { $0.report?.vitals?.syncSeconds ?? 0 >= Self.hungSyncSeconds }.map(\.name)
+        let down: Int = voters.count { $0.report == nil && !isHeard($0.name) }
+        guard !hung.isEmpty, 2 * (hung.count + down) >= voters.count + evidence.witnessCount else { return [] }
+        let text: String = "no majority can store a write, because the disk hangs on \(hung.joined(separator: ", "))"
+        return [Symptom(.noMajority, Self.cluster, text, remedy: Remedies.mendDisk)]
+    }
+
     var majority: [Symptom] {
+        if let hung = hungMajority.first { return [hung] }
         guard !hasLeader, !evidence.masters.isEmpty else { return [] }
         let down: String = evidence.masters.filter { $0.report == nil }.map(\.name).joined(separator: ", ")
         let text: String = "no master leads, so writes fail" + (down.isEmpty ? "" : "; no answer from \(down)")

@@ -1,5 +1,6 @@
 // The rules about nodes. Pods are their owners' matter, so no rule reads them. No I/O.
 import API
+import System
 
 extension HealthRules {
     /// A new node may take so long to become ready.
@@ -66,8 +67,11 @@ extension HealthRules {
         let name: String = node.name
         switch trial {
         case .masters:
-            // Every node misses a master that is down.
-            guard answers.count == evidence.masters.count else { return nil }
+            // Every node misses a master that is down or shut out. The text has one part for each missed master.
+            let silent: Int = evidence.masters.count {
+                $0.isVoter && ($0.report == nil || missing($0.name).count >= max(1, answers.count - 1))
+            }
+            guard failure.split(byte: ";").count > silent else { return nil }
             return Symptom(
                 .nodeMissesMaster, name, failure, remedy: remedies.open("port 6443", of: name, to: "the masters"))
         case .podNetwork:

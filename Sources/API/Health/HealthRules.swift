@@ -12,6 +12,8 @@ package struct Symptom: Hashable, Sendable {
     package var evidence: String
     package var remedy: String
     var patience: Duration
+    /// It comes from the last round of other masters, so it outlasts its cause by a round.
+    var isHearsay: Bool = false
 
     init(_ name: FindingName, _ subject: String, _ evidence: String, remedy: String, patience: Duration? = nil) {
         (self.name, self.subject, self.remedy) = (name, subject, remedy)
@@ -37,6 +39,8 @@ package struct HealthRules {
     let now: Double
     /// The masters that answered.
     let answers: [(master: MasterEvidence, report: MasterReport)]
+    /// The masters' earlier rounds are no reason for a symptom.
+    private(set) var isOneLook: Bool = false
 
     package init(_ evidence: HealthEvidence, now: Double) {
         (self.evidence, self.now) = (evidence, now)
@@ -54,10 +58,15 @@ package struct HealthRules {
 
     /// The symptoms that a command may report without knowing how long they have lasted.
     package var symptomsAtOneLook: [Symptom] {
-        var evidence: HealthEvidence = evidence
-        // That is the result of an earlier round.
-        for index in evidence.masters.indices { evidence.masters[index].report?.vitals?.unreached = [] }
-        return HealthRules(evidence, now: now).symptoms.filter(\.name.showsAtOneLook)
+        var rules: HealthRules = self
+        rules.isOneLook = true
+        return rules.symptoms.filter(\.name.showsAtOneLook)
+    }
+
+    /// Whether the evidence is recent enough to show that a fault of this area has ended.
+    func sees(_ area: FindingName.Area) -> Bool {
+        let nodesAge: Duration = area == .node ? evidence.nodes?.age ?? .zero : .zero
+        return area == .verdict || max(evidence.mastersAge, nodesAge) <= HealthEvidence.ageMax
     }
 
     func old(_ subject: String, _ age: Duration) -> Symptom {
@@ -75,7 +84,11 @@ package struct HealthRules {
             let text: String = "\(holders.joined(separator: " and ")) hold it, and do not hear each other's broadcasts"
             return [Symptom(.addressSplit, address, text, remedy: Remedies.addressAlternative)]
         }
-        guard holders.isEmpty else { return [] }
+        // The holder may be a master that only this observer misses.
+        let isUncertain: Bool = evidence.masters.contains {
+            $0.report == nil && isHeard($0.name) && missing($0.name).count < answers.count
+        }
+        guard holders.isEmpty, !isUncertain else { return [] }
         let remedy: String = "on a master: journalctl -u tern-address; systemctl restart tern-address"
         return [Symptom(.addressUnheld, address, "no master that answers holds it", remedy: remedy)]
     }

@@ -1,5 +1,6 @@
 // The verdict as a pure function of the evidence, the previous round and the time. A symptom becomes a finding once it
-// has lasted its patience, keeps its `since` while it lasts, and ends in the first round that does not show it.
+// has lasted its patience, keeps its `since` while it lasts, and ends in the first round that shows it gone: one with
+// recent evidence, in which no other symptom of its subject still waits.
 //
 //     judgement = Judgement(evidence, after: judgement, at: now)
 //     let shown = judgement.verdict(at: now).accepting(accepted)
@@ -15,22 +16,26 @@ package struct HealthTime: Hashable, Sendable {
 
 package struct Judgement: Sendable {
     /// What stays the same while one fault lasts.
-    struct Fault: Hashable, Sendable {
-        var name: String
+    private struct Fault: Hashable, Sendable {
+        var name: FindingName
         var subject: String
 
-        /// A dead master looks blocked until its links time out, which must not begin the wait again.
-        init(_ name: String, _ subject: String) {
-            self.name = name == FindingName.masterAPIBlocked.rawValue ? FindingName.masterDown.rawValue : name
-            self.subject = subject
-        }
+        /// Each master that the subject of a link names is a part.
+        var parts: [Part] { subject.split(separator: ",").map { Part(area: name.area, name: $0) } }
+    }
+
+    /// A machine, the store, or another thing whose fault may change its form.
+    private struct Part: Hashable {
+        var area: FindingName.Area
+        var name: Substring
     }
 
     private struct Course: Sendable {
         var began: HealthTime
         /// It was there in the first round, so it may be much older.
         var isOfUnknownAge: Bool
-        var isFinding: Bool = false
+        var isHearsay: Bool = false
+        var finding: HealthFinding?
     }
 
     private var courses: [Fault: Course] = [:]
@@ -41,39 +46,56 @@ package struct Judgement: Sendable {
 
     package init(_ evidence: HealthEvidence, after previous: Judgement?, at now: HealthTime) {
         time = now
+        let rules = HealthRules(evidence, now: now.wall)
         // Nothing is known about a gap between two rounds, so no symptom has lasted through it.
         let isContinued: Bool = previous?.isCurrent(at: now) ?? false
+        let known: [Fault: Course] = (previous?.courses ?? [:]).filter { isContinued || $0.value.finding != nil }
+        var waiting: [Part: Symptom] = [:]
         var doubt: Symptom?
-        for symptom in HealthRules(evidence, now: now.wall).symptoms {
-            let fault = Fault(symptom.name.rawValue, symptom.subject)
+        for symptom in rules.symptoms {
+            let fault = Fault(name: symptom.name, subject: symptom.subject)
             guard courses[fault] == nil else { continue }
-            var course = Course(began: now, isOfUnknownAge: previous == nil)
-            if let known = previous?.courses[fault], isContinued || known.isFinding { course = known }
-            if now.steady - course.began.steady >= symptom.patience { course.isFinding = true }
-            courses[fault] = course
-            if course.isFinding {
-                var finding: HealthFinding = symptom.finding(since: course.began.wall)
-                // A master that starts again opens its store before its API, and is not blocked meanwhile.
-                if symptom.name == .masterAPIBlocked,
-                    let down = previous?.findings.first(where: {
-                        $0.name == FindingName.masterDown.rawValue && $0.subject == symptom.subject
-                    })
-                {
-                    let start = Fault("start", symptom.subject)
-                    let starting: Course = previous?.courses[start] ?? Course(began: now, isOfUnknownAge: false)
-                    courses[start] = starting
-                    if now.steady - starting.began.steady < symptom.patience { finding = down }
-                }
-                findings.append(finding)
-                continue
+            var course: Course =
+                Self.course(of: fault, in: known) ?? Course(began: now, isOfUnknownAge: previous == nil)
+            // A master that has just returned is still missed by the others.
+            if symptom.isHearsay, !course.isHearsay, course.finding == nil { course.began = now }
+            course.isHearsay = symptom.isHearsay
+            if course.finding != nil || now.steady - course.began.steady >= symptom.patience {
+                course.finding = symptom.finding(since: course.began.wall)
+            } else {
+                for part in fault.parts where waiting[part] == nil { waiting[part] = symptom }
+                if course.isOfUnknownAge, symptom.isUrgent { doubt = doubt ?? symptom }
             }
-            isWaiting = true
-            // A node that joins or a trial that begins is no reason for doubt.
-            if course.isOfUnknownAge, symptom.patience < HealthEvidence.ageMax { doubt = doubt ?? symptom }
+            courses[fault] = course
         }
+        isWaiting = !waiting.isEmpty
+        keepUnended(known, waiting, rules)
+        findings = courses.values.compactMap(\.finding).sorted { ($0.name, $0.subject) < ($1.name, $1.subject) }
         guard let doubt else { return }
         let text: String = "this master has just started, and still checks \(doubt.name.rawValue) of \(doubt.subject)"
         findings += Verdict.missing(text, since: now.wall).findings
+    }
+
+    /// A dead master looks blocked or slow until its links time out, which must not begin the wait again.
+    private static func course(of fault: Fault, in known: [Fault: Course]) -> Course? {
+        let earlier: [FindingName] = fault.name == .masterDown ? [.masterAPIBlocked, .masterAPISlow] : []
+        return ([fault.name] + earlier).compactMap { known[Fault(name: $0, subject: fault.subject)] }.first
+    }
+
+    /// Keeps the faults that this round neither shows nor shows to be gone. Otherwise the verdict would be ok while a
+    /// nearly full store becomes a full one.
+    private mutating func keepUnended(_ known: [Fault: Course], _ waiting: [Part: Symptom], _ rules: HealthRules) {
+        for (fault, var course) in known where courses[fault] == nil {
+            // A master's death explains what was suspected of its port and links.
+            if course.finding == nil, fault.parts.contains(where: { waiting[$0]?.name == .masterDown }) { continue }
+            if let next = fault.parts.compactMap({ waiting[$0] }).first, course.finding != nil || next.isUrgent {
+                course.finding?.evidence = next.evidence
+                course.finding?.remedy = "wait some seconds, because the fault has just changed"
+                courses[fault] = course
+            } else if course.finding != nil, !rules.sees(fault.name.area) {
+                courses[fault] = course
+            }
+        }
     }
 
     private func isCurrent(at now: HealthTime) -> Bool { now.steady - time.steady <= HealthEvidence.ageMax }
@@ -86,7 +108,17 @@ package struct Judgement: Sendable {
     }
 }
 
+extension Symptom {
+    /// False for what is usual for a while, such as a node that joins or a trial that begins.
+    fileprivate var isUrgent: Bool { patience < HealthEvidence.ageMax }
+}
+
 extension Verdict {
+    /// A command and a master may give different reasons for one master's silence.
+    private static func fault(_ name: String, _ subject: String) -> [String] {
+        [FindingName(rawValue: name)?.isSilence == true ? FindingName.masterDown.rawValue : name, subject]
+    }
+
     /// The verdict of an observer that knows nothing.
     package static func missing(_ reason: String, since: Double) -> Verdict {
         let remedy: String = "ask again in some seconds, or ask another master"
@@ -101,18 +133,18 @@ extension Verdict {
         let isSilent: Bool = !evidence.masters.isEmpty && evidence.masters.allSatisfy { $0.report == nil }
         let told: Verdict =
             told ?? (isSilent ? Verdict(findings: []) : .missing("no master gives its verdict", since: now))
-        var since: [Judgement.Fault: Double] = [:]
-        for finding in told.findings { since[Judgement.Fault(finding.name, finding.subject)] = finding.since }
+        var since: [[String]: Double] = [:]
+        for finding in told.findings { since[Self.fault(finding.name, finding.subject)] = finding.since }
         let seen: [HealthFinding] = HealthRules(evidence, now: now).symptomsAtOneLook.map {
-            $0.finding(since: since[Judgement.Fault($0.name.rawValue, $0.subject)] ?? now)
+            $0.finding(since: since[Self.fault($0.name.rawValue, $0.subject)] ?? now)
         }
         let unseen: [HealthFinding] = told.findings.filter { finding in
             guard let name = FindingName(rawValue: finding.name), name.showsAtOneLook else { return true }
             // A master that answers the command may still not answer the other masters.
-            return name == .masterDown || name == .masterAPIBlocked || (name.area == .node && evidence.nodes == nil)
+            return name.isSilence || (name.area == .node && evidence.nodes == nil)
         }
-        var known: Set<Judgement.Fault> = []
-        self.init(findings: (seen + unseen).filter { known.insert(Judgement.Fault($0.name, $0.subject)).inserted })
+        var known: Set<[String]> = []
+        self.init(findings: (seen + unseen).filter { known.insert(Self.fault($0.name, $0.subject)).inserted })
         let current: MasterReport? = evidence.masters.compactMap(\.report).first { $0.hasLeader && $0.vitals != nil }
         let accepted: AcceptedFindings? = (current ?? evidence.masters.compactMap(\.report).first)?.vitals?.accepted
         self = accepting(accepted ?? AcceptedFindings())

@@ -76,7 +76,7 @@ package struct MasterVitals: Hashable, Sendable {
     package var memoryRoomBytes: Int64?
     /// When the first CA expires, in seconds since 1970.
     package var authorityEnd: Double?
-    /// The masters whose API did not answer this one in its last round.
+    /// The masters whose API port this one did not reach in its last round.
     package var unreached: [String] = []
     package var witnessCount: Int = 0
     package var accepted: AcceptedFindings = AcceptedFindings()

@@ -25,10 +25,13 @@ package enum NodeTrial: String, CaseIterable, Sendable {
     /// The guard of a worker that is configured to fence.
     case fencing = "FencingUnavailable"
 
-    /// The outcome that a Node reports; nil if its worker does not run this trial.
+    /// The outcome that a Node reports; nil if its worker does not run this trial. A stock kubelet or an earlier
+    /// worker keeps the condition of a worker that it has replaced, but does not renew its heartbeat time.
     package func outcome(in node: JSON) -> TrialOutcome? {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
         guard let condition = conditions.first(where: { $0["type"]?.string == rawValue }) else { return nil }
+        let heartbeat: String? = conditions.first { $0["type"]?.string == "Ready" }?["lastHeartbeatTime"]?.string
+        if let heartbeat, heartbeat != condition["lastHeartbeatTime"]?.string { return nil }
         return switch condition["status"]?.string {
         case "False": .passed
         case "True": .failed(condition["message"]?.string ?? rawValue)

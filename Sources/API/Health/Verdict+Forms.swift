@@ -52,6 +52,9 @@ extension Verdict {
 }
 
 extension HealthFinding {
+    /// The subject without its machine: `scheduler` for `scheduler@m2`.
+    package var part: String { String(subject.unicodeScalars.prefix { $0 != "@" }) }
+
     package var tree: JSON {
         [
             "name": .string(name), "subject": .string(subject), "level": .string(level.rawValue),

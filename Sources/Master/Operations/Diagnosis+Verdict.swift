@@ -58,7 +58,8 @@ extension Finding {
             case .backup: "offsite backup"
             case .authority: "cluster's authority"
             case .verdict: "verdict"
-            case .loop, nil: finding.subject
+            case .loop: finding.part
+            case nil: finding.subject
             }
         let isTrouble: Bool = !finding.isAccepted && name?.isNote != true
         self.init(subject, isTrouble ? finding.evidence : nil, remedy: finding.remedy)

@@ -1,9 +1,12 @@
 // Queries the other masters, for example for their status or the pod writes that they handled. The queries run
 // concurrently with a one-second timeout; a master that does not respond is left out.
 import API
+import Glibc
+import Health
 import KVReplica
 import Logging
 import NIOCore
+import NIOPosix
 import NetHTTP
 import NetPKI
 
@@ -12,6 +15,7 @@ struct MasterPeers: Sendable {
 
     private let replica: Replica
     private let http: HTTPClient
+    private let group: any EventLoopGroup
     private let port: Int
     private let logger: Logger
 
@@ -20,6 +24,7 @@ struct MasterPeers: Sendable {
         group: any EventLoopGroup, logger: Logger
     ) throws {
         self.replica = replica
+        self.group = group
         self.logger = logger
         port = configuration.apiPort
         let certificate = try identity.masterCertificate()
@@ -56,6 +61,28 @@ struct MasterPeers: Sendable {
     /// The status code with which a master answers a GET; nil if it does not respond.
     func statusCode(of member: ReplicaMember, _ target: String, timeout: TimeAmount) async -> Int? {
         await send(member, "GET", target, ByteBuffer(), timeout)?.status
+    }
+
+    /// Opens a bare connection to the API port of each of these masters.
+    func ports(of names: Set<String>, timeout: TimeAmount) async -> [String: MasterEvidence.Port] {
+        if names.isEmpty { return [:] }
+        return await withTaskGroup(of: (String, MasterEvidence.Port).self) { tasks in
+            for member in members where names.contains(member.name) {
+                tasks.addTask { (member.name, await connect(to: member, timeout)) }
+            }
+            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    private func connect(to member: ReplicaMember, _ timeout: TimeAmount) async -> MasterEvidence.Port {
+        do {
+            let bootstrap = ClientBootstrap(group: group).connectTimeout(timeout)
+            try await bootstrap.connect(host: member.host, port: port).get().close(promise: nil)
+            return .open
+        } catch {
+            let cause: any Error = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+            return (cause as? IOError)?.errnoCode == ECONNREFUSED ? .closed : .unreachable
+        }
     }
 
     private func query(_ member: ReplicaMember, _ target: String, _ timeout: TimeAmount) async -> JSON? {

@@ -38,6 +38,8 @@ final class HealthWatch: Sendable {
         /// When this master's copy of the state was last known to be current.
         var currentAt: Duration = HealthWatch.now.steady
         var announced: Verdict = Verdict(findings: [])
+        /// The masters that did not answer in the last round.
+        var silent: Set<String> = []
         var quota: StoreQuota
         let onChange: @Sendable (Verdict) -> Void
     }
@@ -154,14 +156,18 @@ final class HealthWatch: Sendable {
     /// Returns the pause before the next round.
     private func round(_ memory: inout Memory, _ ownStatus: @Sendable () -> JSON) async -> Duration {
         let began: Duration = Self.now.steady
+        let suspects: Set<String> = memory.silent
+        async let tried: [String: MasterEvidence.Port] = peers.ports(of: suspects, timeout: Self.answerTimeMax)
         var answers: [String: JSON] = await peers.query(
             "/tern/status?\(Self.roundParameter)=1", timeout: Self.answerTimeMax)
+        let ports: [String: MasterEvidence.Port] = await tried
         if Task.isCancelled { return .zero }
         // Another master may have taken over an address.
         answers = answers.filter { $0.value["name"]?.string == $0.key }
         let status: ReplicaStatus = replica.status
         let members: [ReplicaMember] = status.members.filter { !$0.isWitness }.sorted { $0.name < $1.name }
-        let unreached: [String] = members.filter { $0.id != status.id && answers[$0.name] == nil }.map(\.name)
+        memory.silent = Set(members.filter { $0.id != status.id && answers[$0.name] == nil }.map(\.name))
+        let unreached: [String] = memory.silent.filter { ports[$0] != .open }.sorted()
         let room: Int64? = MemoryRoom.bytes(groups: cgroups, read: Self.kernelFile)
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
         followQuota(of: members.filter { $0.id != status.id }, answers, &memory.quota)
@@ -170,7 +176,7 @@ final class HealthWatch: Sendable {
         let now: HealthTime = Self.now
         if lag(status) == nil { memory.currentAt = now.steady }
         var evidence = HealthEvidence(
-            masters: members.map { Self.evidence(of: $0, answers[$0.name]) },
+            masters: members.map { Self.evidence(of: $0, answers[$0.name], ports[$0.name]) },
             nodes: memory.nodes.evidence(age: now.steady - memory.currentAt), remedies: remedies)
         evidence.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
         evidence.mastersAge = now.steady - began
@@ -180,7 +186,7 @@ final class HealthWatch: Sendable {
             isMember ? Judgement(evidence, after: state.withLock { $0.judgement }, at: now) : nil
         state.withLock { $0.judgement = judgement }
         announce(verdict, &memory)
-        return judgement?.isWaiting == false && unreached.isEmpty ? Self.quietPause : Self.alertPause
+        return judgement?.isWaiting == false && memory.silent.isEmpty ? Self.quietPause : Self.alertPause
     }
 
     /// Gives the store the smallest quota of all masters.
@@ -196,10 +202,12 @@ final class HealthWatch: Sendable {
     }
 
     /// A member that was added and has not started yet has no name.
-    private static func evidence(of member: ReplicaMember, _ answer: JSON?) -> MasterEvidence {
+    private static func evidence(
+        of member: ReplicaMember, _ answer: JSON?, _ port: MasterEvidence.Port?
+    ) -> MasterEvidence {
         MasterEvidence(
             name: member.name.isEmpty ? member.host : member.name, host: member.host, isVoter: member.role == .voter,
-            report: answer.map { MasterReport(status: $0) })
+            report: answer.map { MasterReport(status: $0) }, port: port)
     }
 
     /// Logs the findings that began and ended. Without a verdict, nothing is known to have done either.
