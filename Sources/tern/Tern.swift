@@ -16,7 +16,8 @@ struct Tern: AsyncParsableCommand {
             CommandGroup(
                 name: "Cluster",
                 subcommands: [
-                    InitCommand.self, JoinCommand.self, StatusCommand.self, LeaderCommand.self, TokenCommand.self,
+                    InitCommand.self, JoinCommand.self, RemoveCommand.self, ReplaceCommand.self,
+                    StatusCommand.self, LeaderCommand.self, TokenCommand.self,
                     KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
                     KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
                     AdoptCommand.self, VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self

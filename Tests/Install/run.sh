@@ -17,9 +17,9 @@ if [ -n "$want" ]; then
   apt-get update >/dev/null
   DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
 fi
-# survival.sh, plug.sh and fencing.sh say what they do with the machines.
+# survival.sh, plug.sh, fencing.sh and fleet.sh say what they do with the machines.
 case $* in
-  ''|survival|plug|fencing) script=${1:-operate} ;;
+  ''|survival|plug|fencing|fleet) script=${1:-operate} ;;
   *) export KIND=container; exec sh Tests/VM/rows.sh "$@" ;;
 esac
 tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
@@ -41,7 +41,7 @@ chroot "$base" apt-get install -y --download-only /opt/tern.deb age rclone >"$wo
 
 clean() {
   for file in "$work"/*.helper; do [ ! -e "$file" ] || { kill -KILL "$(cat "$file")" || true; rm "$file"; }; done
-  for name in one two three; do power_off "$name"; rm -rf "${work:?}/$name"; done
+  for name in one two three red green blue gray spare; do power_off "$name"; rm -rf "${work:?}/$name"; done
   ip netns delete "$tag" 2>/dev/null || true
 }
 clean

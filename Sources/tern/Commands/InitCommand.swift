@@ -38,6 +38,7 @@ struct InitCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to set up a master")
+        try machine.requireNoDeparture()
         if worker { try machine.requireWorkerPrerequisites() }
         let otherMasters = try (masters ?? "").split(separator: ",").map { try MachineAddress.resolve(String($0)) }
         var settings: ServiceFlags

@@ -93,6 +93,7 @@ struct JoinCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to set up this machine")
+        try machine.requireNoDeparture()
         let backends = try self.backends()
         let name = try MachineAddress.name(name)
         let address = try MachineAddress.resolve(advertiseAddress, towards: backends.first?.host)

@@ -295,7 +295,10 @@ struct MasterCommand: AsyncParsableCommand {
     }
 
     private func attachMachine(to configuration: inout MasterConfiguration, _ logger: Logger) {
-        configuration.machine.control = MachineControl(allowsDrills: drills, logger: logger) {
+        let orders: OrderService = OrderService(
+            role: .master, name: name, dataDirectory: dataDir,
+            authorityFile: "\(configuration.identityDirectory)/ca.crt")
+        configuration.machine.control = MachineControl(allowsDrills: drills, orders: orders, logger: logger) {
             [cut = configuration.machine.cut] in cut.begin(seconds: $0)
         }
         configuration.machine.isDevelopmentHost = getenv("TERN_DEVELOPMENT") != nil

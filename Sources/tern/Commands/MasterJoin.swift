@@ -233,7 +233,7 @@ struct MasterJoin {
     }
 
     /// Sends an etcd call to each master in turn, until one succeeds. `action` names it in the error message.
-    private static func callAnyMaster(
+    static func callAnyMaster(
         _ hosts: [String], port: String, identity: String, _ method: String, _ request: ProtobufWriter, _ action: String
     ) async throws {
         var lastError = ""

@@ -212,7 +212,10 @@ struct WorkerCommand: AsyncParsableCommand {
     }
 
     private func attachMachine(to configuration: inout WorkerConfiguration, _ logger: Logger) throws {
-        configuration.control = MachineControl(allowsDrills: drills, logger: logger) {
+        let orders: OrderService = OrderService(
+            role: .worker, name: configuration.name, dataDirectory: dataDir,
+            authorityFile: configuration.files.authority)
+        configuration.control = MachineControl(allowsDrills: drills, orders: orders, logger: logger) {
             [address = configuration.network.nodeAddresses[0]] in
             try MachineControl.unplug(address, seconds: $0, logger)
         }

@@ -145,7 +145,7 @@ extension ClusterAccess.Connection {
     }
 
     /// The message in an error response; nil if it has none.
-    private static func message(_ response: HTTPClientResponse) -> String? {
+    static func message(_ response: HTTPClientResponse) -> String? {
         do { return try JSON.parse(Array(response.body.readableBytesView))["message"]?.string } catch { return nil }
     }
 

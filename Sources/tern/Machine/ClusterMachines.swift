@@ -27,21 +27,22 @@ struct ClusterMachines {
     }
 
     /// nil if the member has no such path.
-    func send(_ method: String, _ target: String, to member: MemberVersion) async throws -> JSON? {
+    func send(_ method: String, _ target: String, to member: MemberVersion, body: [UInt8] = []) async throws -> JSON? {
         let response: HTTPClientResponse
         if member.role == .worker {
-            response = try await connection.client.raw(method, "/api/v1/nodes/\(member.name)/proxy\(target)")
+            response = try await connection.client.raw(
+                method, "/api/v1/nodes/\(member.name)/proxy\(target)", body: ByteBuffer(bytes: body))
         } else {
             let client: RESTClient = try ClusterAccess(
                 identity: identity, servers: ["\(member.host.bracketed):\(member.port)"]
             ).open().client
             defer { Task { await client.shutdown() } }
-            response = try await client.raw(method, target)
+            response = try await client.raw(method, target, body: ByteBuffer(bytes: body))
         }
         if response.status == 404 { return .none }
         guard response.status == 200 else {
-            throw CommandFailure(
-                "\(member.name) answers \(response.status): \(String(buffer: response.body).prefix(500))")
+            let reason: String = ClusterAccess.Connection.message(response) ?? String(buffer: response.body)
+            throw CommandFailure("\(member.name) answers \(response.status): \(reason.prefix(500))")
         }
         return try JSON.parse(Array(response.body.readableBytesView))
     }

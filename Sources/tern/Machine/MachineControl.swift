@@ -20,16 +20,16 @@ struct MachineControl: HTTPService {
     static let path: String = "/tern/machine"
     static let secondsMax: Int = 60
     /// Set by the packaged units. Without it nothing may start the program again, so it replaces itself.
-    private static let isSupervised: Bool = getenv("TERN_SUPERVISED") != nil
+    static let isSupervised: Bool = getenv("TERN_SUPERVISED") != nil
 
     /// Why the last action failed after its answer had left.
     private static let failure: Mutex<String?> = Mutex(nil)
 
     let allowsDrills: Bool
+    let orders: OrderService
     let logger: Logger
     let cutOff: @Sendable (_ seconds: Int) throws -> Void
-    /// Read at the start, because the kernel's name for it changes when a package replaces the file.
-    private let program: String = executablePath()
+    private var program: String { orders.program }
     private let start: String = String(UInt64.random(in: 0 ... .max), radix: 16)
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
@@ -47,6 +47,12 @@ struct MachineControl: HTTPService {
 
     private func serve(_ request: HTTPRequest, _ response: HTTPResponseWriter) throws -> JSON {
         if request.method == "GET", request.path == Self.path { return try facts(request) }
+        if request.method == "POST", request.path == MachineOrder.path {
+            let order: MachineOrder = try MachineOrder.verified(
+                Array(request.body.readableBytesView), start: start, authorityPEM: try Files.text(orders.authorityFile))
+            logger.info("on order: \(order.kind.rawValue)")
+            return try orders.perform(order)
+        }
         guard request.method == "POST",
             let action = Action(rawValue: String(request.path.trimmingPrefix(Self.path + "/")))
         else {
@@ -79,7 +85,7 @@ struct MachineControl: HTTPService {
         let libraries: [String] = ["/lib", "/lib64", "/usr/lib", "/usr/lib64"].filter(Files.exists)
         var facts: JSON = [
             "start": .string(start), "drills": .bool(allowsDrills), "program": .string(program),
-            "libraries": .array(libraries.map { .string($0) })
+            "libraries": .array(libraries.map { .string($0) }), "orders": true
         ]
         facts["failure"] = Self.failure.withLock { $0 }.map { .string($0) }
         if request.query("installed") != nil {

@@ -1,0 +1,54 @@
+// The requests of the commands that remove and replace machines: who belongs to the cluster, and signed orders.
+import API
+import APIClient
+import Master
+import Objects
+import Operations
+import Recovery
+
+extension ClusterMachines {
+    /// The cluster of this machine's master, reached through `servers` or else through that master.
+    init(installedOn machine: MachineServices, servers: [String] = []) throws {
+        try requireRoot("to read the cluster's identity")
+        guard let master = try machine.settings(.master).map({ InstalledMaster($0) }) else {
+            throw CommandFailure("this machine has no master of 'tern init' or 'tern join': run this on one")
+        }
+        let connection: ClusterAccess.Connection =
+            try servers.isEmpty ? master.open() : ClusterAccess(identity: master.identity, servers: servers).open()
+        self.init(identity: master.identity, connection: connection, environment: .machines, isUpgrade: true)
+    }
+
+    func roster() async throws -> ClusterRoster {
+        // The list needs a majority, so the members that are read after it are current.
+        let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        let facts: [MasterFacts] = try await connection.masterFacts(identity: identity)
+        let members: [JSON] = try await connection.fetchJSON("/tern/status", "the cluster's members")[list: "members"]
+        let masters: [ClusterRoster.Master] = members.compactMap { tree in
+            guard let member = StoreMember(tree) else { return nil }
+            return ClusterRoster.Master(
+                id: member.id, name: member.name, host: member.host, isVoter: tree[text: "role"] != "learner",
+                isRunning: facts.contains {
+                    ($0.name == member.name && $0.metrics != nil) || $0.isConnectedTo(member.id)
+                })
+        }
+        return ClusterRoster(masters: masters, nodes: nodes)
+    }
+
+    /// Returns the member's answer; nil if its program takes no orders.
+    func send(_ order: MachineOrder, to member: MemberVersion) async throws -> JSON? {
+        guard let facts = try await facts(of: member), facts["orders"] == true else { return .none }
+        let body: JSON = try order.signed(for: facts[text: "start"], by: try ClusterIdentity(existing: identity))
+        return try await send("POST", MachineOrder.path, to: member, body: body.serialized())
+    }
+}
+
+extension MachineServices {
+    /// An interrupted removal would later erase whatever is set up now.
+    func requireNoDeparture() throws {
+        guard let departure = try Departure(in: configDir) else { return }
+        let retreat: String = "\nNothing is erased yet. To keep the data, delete \(Departure.file(in: configDir))"
+        throw CommandFailure(
+            "this machine is being removed. Complete that first: tern remove \(departure.name)"
+                + (departure.servers.isEmpty ? "" : retreat))
+    }
+}

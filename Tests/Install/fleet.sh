@@ -1,0 +1,132 @@
+# Machines that come and go, also by commands that are interrupted, repeated or run on the wrong machine.
+# shellcheck shell=sh disable=SC2154,SC2034 # run.sh sources this after machines.sh
+. Tests/Install/cluster.sh
+server=red
+
+bare() { # NAME LAST-BYTE
+  boot "$1" "10.99.0.$2"
+  on "$1" test -x /usr/bin/tern || on "$1" apt-get install -y /opt/tern.deb age rclone >/dev/null
+}
+join() { # NAME ROLE ARGUMENTS
+  on "$1" sh -c "$(on $server tern token create --join "$2" --ttl 1h | grep 'tern join') ${3:-}"
+}
+ready() { eventually 120 kubectl wait node "$@" --for=condition=Ready --timeout=1s; }
+has() { # NODES MASTERS
+  found="$(kubectl get nodes -o 'jsonpath={.items[*].metadata.name}'); $(on $server tern member list | cut -f2 | sort | xargs)"
+  [ "$found" = "$1; $2" ] || fail "the cluster has '$found', not '$1; $2'"
+}
+interrupt() { # NAME PATTERN COMMAND: kills the command when it has printed the pattern
+  on "$1" sh -c ": >/tmp/said; $3 >/tmp/said 2>&1 &
+    until grep -q '$2' /tmp/said; do kill -0 \$! || { cat /tmp/said; exit 1; }; sleep 0.05; done; kill -KILL \$!"
+}
+is_erased() { # NAME: no key, token, backup or process
+  ! on "$1" sh -c 'grep -rlsE -D skip "PRIVATE KEY|client-key-data|^eyJ" /etc/tern /var/lib/tern /var/lib/kubelet /run /tmp
+    find /var/backups/tern /var/lib/tern /etc/tern -mindepth 1 ! -name mine 2>/dev/null; pgrep -a "^tern|d-shim"' | grep .
+}
+replace() { # LOST NEW
+  eventually 90 on $server tern replace "$1"
+  on "$2" sh -c "$(on $server tern replace "$1" | grep 'tern join')"
+  ready "$1"
+}
+
+found_fleet() {
+  step "three masters, of which blue runs pods, and the worker gray"
+  bare red 1; bare green 2; bare blue 3; bare gray 4; bare spare 5
+  on red tern init --api-address $api >/dev/null
+  join green master; join blue master --worker; join gray worker
+  ready blue gray
+  sh Tests/Install/image.sh "$work/hello.tar"
+  for name in blue gray; do cp "$work/hello.tar" "$work/$name/opt/"; on $name tern image load /opt/hello.tar; done
+  kubectl create deployment hello --image=example.com/hello:1 --dry-run=client -o yaml \
+    | sed 's/^      containers:/      terminationGracePeriodSeconds: 1\n&/' | kubectl apply -f -
+  kubectl rollout status deployment/hello --timeout=120s
+  kubectl taint node blue node-role.kubernetes.io/control-plane-
+}
+
+try_copy() {
+  step "a copy reaches no machine of its original"
+  on red sh -c 'rm -rf /opt/saved; tern backup /opt/saved'; cp "$work"/red/opt/saved/* "$work/spare/opt/backup"
+  on spare sh -c 'tern restore /opt/backup && tern init' >/dev/null
+  kubectl exec deployment/hello -- /bin/busybox true
+  server=spare
+  refused 'no preferred addresses' kubectl exec deployment/hello -- /bin/busybox true
+  refused 'no preferred addresses' kubectl get --raw /api/v1/nodes/gray/proxy/pods
+  server=red
+  refused 'nothing was changed' on spare tern remove gray --yes
+  refused 'last master' on spare tern remove red --yes
+  refused 'tern-master runs' on spare tern remove red --local --yes
+  on spare tern stop
+  refused 'this machine is red' on spare tern remove spare --local --yes
+  on spare tern remove red --local --yes
+  is_erased spare; has "blue gray" "blue green red"
+}
+
+try_refusals() {
+  step "a removal that is wrong changes nothing"
+  refused 'has no machine' on red tern remove grey --yes
+  refused 'not confirmed' on red sh -c 'echo no | tern remove gray'
+  refused 'on 10.99.0.2' on red tern remove green --yes
+  refused 'run this on one' on gray tern remove gray --yes
+  refused 'not lost' on red tern remove green --lost --yes
+  refused 'not lost' on red tern replace gray
+  echo '{"request": "{\"kind\": \"erase\"}"}' \
+    | refused 'has not signed' kubectl create --raw /api/v1/nodes/gray/proxy/tern/machine/order -f -
+  kubectl run single --image=example.com/hello:1 --overrides '{"spec": {"nodeName": "gray", "terminationGracePeriodSeconds": 1}}'
+  refused 'default/single' on red tern remove gray --yes
+  kubectl create poddisruptionbudget hello --selector app=hello --min-available 1
+  refused 'disruption budget' on red tern remove gray --yes --accept-data-loss --timeout 3s
+  [ -z "$(kubectl get node gray -o 'jsonpath={.spec.unschedulable}')" ] || fail "gray stays cordoned"
+  kubectl delete poddisruptionbudget hello
+}
+
+try_removals() {
+  step "a worker is removed, and joins again"
+  interrupt red 'moving the pods' 'tern remove gray --yes'
+  on green sh -c 'echo yes | tern remove gray'
+  eventually 60 is_erased gray; has blue "blue green red"
+  refused 'has no machine' on red tern remove gray --yes
+  kubectl rollout status deployment/hello --timeout=120s
+  join gray worker; ready gray; on gray tern image load /opt/hello.tar
+
+  step "the leader is removed, with a power cut in the middle, and joins again"
+  on blue sh -ec 'tern backup /var/backups/tern; touch /etc/tern/mine; tern member transfer blue'
+  interrupt blue 'the masters are now' 'tern remove blue --yes'
+  power_off blue; bare blue 3
+  refused 'being removed' on blue tern init
+  on blue tern remove blue --yes
+  is_erased blue; on blue test -e /etc/tern/mine; has gray "green red"
+  kubectl rollout status deployment/hello --timeout=120s
+  join blue master --worker; ready blue
+}
+
+try_replacements() {
+  step "a lost master is replaced, and then found"
+  kubectl label node blue gray rack=7
+  power_off blue
+  eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
+  replace blue spare
+  bare blue 3
+  refused 'add --local' on blue tern remove blue --yes
+  on blue sh -c 'tern stop && tern remove blue --local --yes'
+  is_erased blue
+
+  step "a lost worker is replaced"
+  power_off gray
+  kubectl delete csr --all >/dev/null   # a certificate reserves its name for five minutes
+  replace gray blue
+  has "blue gray" "blue green red"
+  [ "$(kubectl get nodes -l rack=7 -o name | wc -l)" = 2 ] || fail "a label is lost"
+}
+
+try_shrinking() {
+  step "a lost master is removed, and then the leader of two"
+  power_off spare
+  eventually 90 refused 'add --lost' on red tern remove blue --yes
+  on red tern remove blue --lost --yes
+  on green sh -ec 'tern member transfer green; tern remove green --yes'
+  is_erased green; ready gray; has gray red
+  kubectl create configmap written-by-one
+}
+
+for part in ${PARTS-found_fleet try_copy try_refusals try_removals try_replacements try_shrinking}; do $part; done
+step "everything passed"
