@@ -72,6 +72,16 @@ import Testing
         #expect(try original.inheritedNames(own, port: "6443") == names)
     }
 
+    @Test func `a copy does not know the addresses of its original's nodes`() throws {
+        let status: JSON = ["addresses": [["type": "InternalIP", "address": "10.0.0.7"]], "phase": "Running"]
+        var restored = objects([(.nodes, ["metadata": ["name": "w1"], "status": status])])
+        try restored.becomeCopy(of: OriginalCluster(addresses: [], names: ControlPlaneNames(), offsiteFolder: ""))
+        let record = try #require(restored.records.get(StoreKey.object(.nodes, namespace: "", name: "w1")))
+        let node = StoredObject(record.value, revision: record.modRevision)?.tree(
+            GroupVersionKind(apiVersion: "v1", kind: "Node"))
+        #expect(node?["status"] == ["phase": "Running"])
+    }
+
     @Test func `a backup saves the files that a master reads, and not those that it writes`() {
         let flags =
             "--data-dir /d --audit-log-path /log --audit-policy-file=/a --config /b --service-account-key-file /c "

@@ -54,7 +54,7 @@ package struct RestoredObjects {
     /// Not nil if the store is that of a copy.
     package func original() throws -> OriginalCluster? { try tree(OriginalCluster.key).map { OriginalCluster($0) } }
 
-    /// Takes away the names that lead to `original`. A copy of a copy keeps its record of the first original.
+    /// Takes away the names and addresses that lead to `original`. A copy of a copy remembers the first original.
     package mutating func becomeCopy(of original: OriginalCluster) throws {
         if let record = records.get(Self.namesKey) {
             var configMap: JSON = try object(record, "v1", "ConfigMap")
@@ -63,6 +63,12 @@ package struct RestoredObjects {
             try names.use(endpoint: "")
             configMap["data"] = names.configMap["data"]
             try replace(record, with: configMap)
+        }
+        // Masters call kubelets, and workers each other, only at these. A worker of the copy reports its own again.
+        for record in all(StoreKey.prefix(.nodes)) {
+            var node: JSON = try object(record, "v1", "Node")
+            node["status", "addresses"] = .none
+            try replace(record, with: node)
         }
         guard try self.original() == nil else { return }
         records.put(
