@@ -61,6 +61,14 @@ try_copy() {
   is_erased spare; has "blue gray" "blue green red"
 }
 
+try_wrong_joins() {
+  step "a join with a wrong flag changes nothing"
+  refused 'no-such' join spare master '-- --no-such'
+  refused 'no-such' join spare master '--worker --worker-options --no-such'
+  refused 'no-such' join spare worker '-- --no-such'
+  is_erased spare; has "blue gray" "blue green red"
+}
+
 try_refusals() {
   step "a removal that is wrong changes nothing"
   refused 'has no machine' on red tern remove grey --yes
@@ -128,5 +136,5 @@ try_shrinking() {
   kubectl create configmap written-by-one
 }
 
-for part in ${PARTS-found_fleet try_copy try_refusals try_removals try_replacements try_shrinking}; do $part; done
+for part in ${PARTS-found_fleet try_copy try_wrong_joins try_refusals try_removals try_replacements try_shrinking}; do $part; done
 step "everything passed"

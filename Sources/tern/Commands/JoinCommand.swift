@@ -101,6 +101,7 @@ struct JoinCommand: AsyncParsableCommand {
         logger.logLevel = .error
         let group = MultiThreadedEventLoopGroup.singleton
         let (token, identityKey) = try secrets()
+        if worker || !isMaster { try requireValidWorkerFlags() }
         if let identityKey {
             let join = MasterJoin(
                 name: name, address: address, servers: backends, token: token, caHash: caHash, identityKey: identityKey,
@@ -144,6 +145,13 @@ struct JoinCommand: AsyncParsableCommand {
         }
         try start(
             settings, hasNewCertificates: try existing != nil && join.files.certificateTexts() != formerCertificates)
+    }
+
+    /// Finds a wrong flag before the master joins, or the token and the node's name are used up.
+    private func requireValidWorkerFlags() throws {
+        let given: [String] = isMaster ? workerOptions.split(separator: " ").map(String.init) : flags
+        _ = try ServiceFlags(.worker, flags: given).text()
+        _ = try WorkerService.flags(["--name=a", "--data-dir=/a", "--masters=a:1"], ClusterSettings(), given)
     }
 
     /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join

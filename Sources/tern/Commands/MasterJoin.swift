@@ -57,8 +57,9 @@ struct MasterJoin {
         }
         try machine.requireStoppedMaster()
         let identityFiles = try await fetchIdentity(group, logger)
-        if replacesExisting, try progress.stage == nil {
-            try await removeFormerMember(identityFiles)
+        let setsAside: Bool = try replacesExisting && progress.stage == nil
+        try await prepareCluster(identityFiles, removesFormerMember: setsAside)
+        if setsAside {
             for path in [store, identity] {
                 if let movedPath = try MachineServices.moveAside(path, "join") {
                     printLine("\(path) is now \(movedPath)")
@@ -87,9 +88,10 @@ struct MasterJoin {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
-    /// Removes the member with this master's name, if that member is at another address and no longer responds. Throws
-    /// if it does respond. Uses a temporary copy of the identity, so that a failure leaves this machine unchanged.
-    private func removeFormerMember(_ identityFiles: [String: String]) async throws {
+    /// Checks the flags before the first change. Then it may remove the member with this master's name, if that member
+    /// is at another address and no longer responds; it throws if it does respond. Uses a temporary copy of the
+    /// identity, so that a failure leaves this machine unchanged.
+    private func prepareCluster(_ identityFiles: [String: String], removesFormerMember: Bool) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
         defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
@@ -97,7 +99,10 @@ struct MasterJoin {
         let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
         defer { Task { await connection.client.shutdown() } }
         let members = try await connection.members(), settings = try await connection.settings()
-        guard let former = members.first(where: { $0.name == name && $0.host != address }) else { return }
+        _ = try checkedFlags(members, settings)
+        guard removesFormerMember, let former = members.first(where: { $0.name == name && $0.host != address }) else {
+            return
+        }
         let port = settings.masters.compactMap { Backend($0) }.first { $0.host == former.host }?.port
         let apiAddress = Backend(host: former.host, port: port ?? NodeJoin.defaultPort)
         if try await Self.isReachable(apiAddress, try ClientTLS(trustRootsPEM: identityFiles["ca.crt"] ?? "")) {
@@ -207,6 +212,14 @@ struct MasterJoin {
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
             try await addMember(members.map(\.host), port: cluster.storePort)
         }
+        var settings = previousSettings ?? ServiceFlags(.master, flags: [])
+        settings.flags = try checkedFlags(members, cluster)
+        try machine.write(settings)
+        return settings
+    }
+
+    /// The flags of this master's service. Throws if the master or its settings file would not take them.
+    private func checkedFlags(_ members: [StoreMember], _ cluster: ClusterSettings) throws -> [String] {
         // A member without a name was added but has not started yet.
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
         let initialCluster =
@@ -217,12 +230,11 @@ struct MasterJoin {
             "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
             initialCluster.joined(separator: ","), "--initial-cluster-state", "existing"
         ]
-        var settings = previousSettings ?? ServiceFlags(.master, flags: [])
-        settings.flags = ownFlags + cluster.masterFlags + flags
-        try MasterCommand.refuseKubernetesFlags(settings.flags)
-        _ = try MasterCommand.parse(settings.flags)
-        try machine.write(settings)
-        return settings
+        let all: [String] = ownFlags + cluster.masterFlags + flags
+        try MasterCommand.refuseKubernetesFlags(all)
+        _ = try MasterCommand.parse(all)
+        _ = try ServiceFlags(.master, flags: all).text()
+        return all
     }
 
     private func addMember(_ hosts: [String], port: String) async throws {
