@@ -16,7 +16,7 @@ struct Tern: AsyncParsableCommand {
             CommandGroup(
                 name: "Cluster",
                 subcommands: [
-                    InitCommand.self, JoinCommand.self, RemoveCommand.self, ReplaceCommand.self,
+                    InitCommand.self, JoinCommand.self, RemoveCommand.self, ReplaceCommand.self, ConfigCommand.self,
                     StatusCommand.self, LeaderCommand.self, TokenCommand.self,
                     KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
                     KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
@@ -46,6 +46,9 @@ struct Tern: AsyncParsableCommand {
                 try MasterCommand.refuseKubernetesFlags(arguments)
             }
             arguments = try translated(arguments)
+            if let role = arguments.first.flatMap(ServiceFlags.Role.init) {
+                arguments.insert(contentsOf: try RunningConfig.begin(role, own: Array(arguments.dropFirst())), at: 1)
+            }
         } catch { exit(withError: error) }
         await main(arguments)
     }

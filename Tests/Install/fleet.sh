@@ -43,10 +43,67 @@ found_fleet() {
   kubectl taint node blue node-role.kubernetes.io/control-plane-
 }
 
+config() { on red tern config "$@"; }
+pods_max() { [ "$(kubectl get node "$1" -o 'jsonpath={.status.capacity.pods}')" = "$2" ]; }
+starts() { for each in red green blue gray; do on $each systemctl show -P InvocationID tern-master tern-worker; done; }
+audits() { on "$1" grep -q /readyz /var/log/tern/audit.log; }
+
+try_config() {
+  step "wrong flags restart nothing"
+  before=$(starts)
+  on red test ! -e /var/lib/tern/cluster-flags; config
+  refused 'run this on one' on gray tern config
+  refused 'no-such' config set masters -- --no-such
+  refused 'malformed' config set workers -- --eviction-hard nonsense
+  refused 'audit-policy-file' config set masters -- --audit-policy-file /etc/hostname
+  refused 'does not keep' config set masters -- --data-dir /srv
+  refused 'has no worker/red' config set worker/red -- --max-pods 20
+  [ "$(starts)" = "$before" ] || fail "a service has restarted"
+
+  step "flags for all masters, with a file; for all workers; and for one"
+  printf 'apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, nonResourceURLs: [/readyz]}]\n' >"$work/red/root/audit.yaml"
+  audit='tern config set masters -- --audit-policy-file /root/audit.yaml --audit-log-path /var/log/tern/audit.log'
+  interrupt red 'restarting' "$audit"
+  on red sh -c "$audit"
+  on red sh -c "$audit" | grep ' 0 of the services'
+  audits red; audits green; audits blue
+  config set workers -- --max-pods 60
+  config set worker/gray -- --max-pods 20 --pod-max-pids 77 2>&1 | grep 'wins for --pod-max-pids'
+  eventually 30 pods_max blue 60; eventually 30 pods_max gray 20; config
+  ! on red grep -rq /root/audit.yaml /var/lib/tern/store || fail "the store has the flags unencrypted"
+}
+
+try_going_back() {
+  step "the last master ends with the new flags: all go back"
+  on red tern member transfer red
+  for name in green blue; do echo 'TERN_MASTER_OPTIONS="--cloud-provider none"' >>"$work/$name/etc/tern/master.env"; done
+  refused 'was undone' config set masters -- --cloud-provider static --load-balancer-addresses nonsense
+  cat "$work/refused.out"; config
+
+  step "without the command, a machine goes back by itself"
+  interrupt red 'restarting' 'tern config set worker/gray --timeout 15s -- --max-pods 33'
+  eventually 30 pods_max gray 33; eventually 60 pods_max gray 20
+
+  step "of two commands the earlier one stops, and its change is undone"
+  config set masters -- --event-ttl 24h >"$work/earlier.out" 2>&1 &
+  eventually 60 grep restarting "$work/earlier.out"
+  on red tern config apply
+  wait $! || true; grep 'has begun' "$work/earlier.out"; config
+
+  step "a master starts with its flags without a majority"
+  for name in red green blue; do on $name systemctl stop tern-master; done
+  on green sh -c 'rm /var/log/tern/audit.log; systemctl start tern-master'
+  kubectl --server https://10.99.0.2:6443 --request-timeout 10s get --raw /readyz >/dev/null 2>&1 || true
+  eventually 30 audits green
+  for name in red blue; do on $name systemctl start tern-master; done
+  eventually 60 config; ready blue gray
+}
+
 try_copy() {
   step "a copy reaches no machine of its original"
   on red sh -c 'rm -rf /opt/saved; tern backup /opt/saved'; cp "$work"/red/opt/saved/* "$work/spare/opt/backup"
   on spare sh -c 'tern restore /opt/backup && tern init' >/dev/null
+  audits spare; on spare rm /var/log/tern/audit.log
   kubectl exec deployment/hello -- /bin/busybox true
   server=spare
   refused 'no preferred addresses' kubectl exec deployment/hello -- /bin/busybox true
@@ -94,7 +151,7 @@ try_removals() {
   eventually 60 is_erased gray; has blue "blue green red"
   refused 'has no machine' on red tern remove gray --yes
   kubectl rollout status deployment/hello --timeout=120s
-  join gray worker; ready gray; on gray tern image load /opt/hello.tar
+  join gray worker; ready gray; pods_max gray 60; on gray tern image load /opt/hello.tar
 
   step "the leader is removed, with a power cut in the middle, and joins again"
   on blue sh -ec 'tern backup /var/backups/tern; touch /etc/tern/mine; tern member transfer blue'
@@ -110,7 +167,9 @@ try_removals() {
 try_replacements() {
   step "a lost master is replaced, and then found"
   kubectl label node blue gray rack=7
+  config set worker/gray -- --max-pods 20
   power_off blue
+  refused 'nothing was changed' config set masters --timeout 10s -- --event-ttl 24h
   eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
   replace blue spare
   bare blue 3
@@ -124,6 +183,7 @@ try_replacements() {
   replace gray blue
   has "blue gray" "blue green red"
   [ "$(kubectl get nodes -l rack=7 -o name | wc -l)" = 2 ] || fail "a label is lost"
+  audits spare; pods_max blue 60; pods_max gray 20; config
 }
 
 try_shrinking() {
@@ -134,7 +194,9 @@ try_shrinking() {
   on green sh -ec 'tern member transfer green; tern remove green --yes'
   is_erased green; ready gray; has gray red
   kubectl create configmap written-by-one
+  config set masters -- --event-ttl 24h; config unset worker/gray max-pods; eventually 30 pods_max gray 60
 }
 
-for part in ${PARTS-found_fleet try_copy try_wrong_joins try_refusals try_removals try_replacements try_shrinking}; do $part; done
+for part in ${PARTS-found_fleet try_config try_going_back try_copy try_wrong_joins try_refusals try_removals
+  try_replacements try_shrinking}; do $part; done
 step "everything passed"

@@ -90,6 +90,7 @@ struct MasterService: HTTPService {
         if request.method == "POST", request.path == NodeKeys.returnPath {
             return server.record(request, response) { welcome(String(buffer: request.body), response) }
         }
+        if let config = NodeConfig(request) { return server.record(request, response) { send(config, response) } }
         // Any node may read the cluster settings, without an RBAC role.
         if request.method == "GET", request.path == ClusterSettings.path, let node = request.clientCertificate,
             node.isUser, node.organizations.contains("system:nodes")
@@ -209,6 +210,13 @@ struct MasterService: HTTPService {
             let outcome = keys.handleUpload(request.body)
             sendJSON(response, outcome.status, outcome.body)
             if outcome.status == 200 { response.onSent { keys.restartProcess() } }
+        }
+    }
+
+    private func send(_ config: NodeConfig, _ response: HTTPResponseWriter) {
+        Task {
+            let answer: (code: Int, body: JSON) = await config.answer(replica, server.client())
+            sendJSON(response, answer.code, answer.body)
         }
     }
 

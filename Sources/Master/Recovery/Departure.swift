@@ -14,7 +14,9 @@ package struct Departure: Hashable, Sendable {
         package func owns(_ entry: String) -> Bool {
             let names: [String]
             switch self {
-            case .data: names = ["pki", "store", "worker", "offsite", "restoring", "adoption", "join-progress"]
+            case .data:
+                if ["worker", "cluster-flags", "offsite", "restoring"].contains(entry) { return true }
+                names = ["pki", "store", "adoption", "join-progress"]
             case .settings: names = ["kubeconfig", "super-admin.conf", "master.env", "worker.env"]
             case .backups: return entry.starts(with: #/\.?tern-\d{8}T\d{6}Z\.tar\.gz/#)
             }

@@ -51,6 +51,16 @@ package struct RestoredObjects {
         try tree(OffsiteSettings.key).map(OffsiteSettings.init)?.remote ?? ""
     }
 
+    /// The flags that `tern config` has stored.
+    package func config() throws -> ClusterConfig {
+        guard let stored = try tree(ClusterConfig.key) else { return ClusterConfig() }
+        guard
+            let record = records.get(
+                StoreKey.object(.secrets, namespace: SettingsKey.namespace, name: SettingsKey.name))
+        else { throw SettingsKey.lost }
+        return try ClusterConfig(stored, try SettingsKey(secret: try object(record, "v1", "Secret")))
+    }
+
     /// Not nil if the store is that of a copy.
     package func original() throws -> OriginalCluster? { try tree(OriginalCluster.key).map { OriginalCluster($0) } }
 

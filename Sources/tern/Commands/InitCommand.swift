@@ -8,6 +8,7 @@ import Glibc
 import Master
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct InitCommand: AsyncParsableCommand {
@@ -211,6 +212,7 @@ struct InitCommand: AsyncParsableCommand {
         try Files.makeDirectory(identity, mode: 0o700)
         try HardwareReport.disk(machine.dataDir)
         _ = try ClusterIdentity(directory: identity)
+        try ConfigFolder(dataDirectory: machine.dataDir).install(MachineConfig())
         try machine.write(settings)
         return settings
     }

@@ -11,6 +11,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct JoinCommand: AsyncParsableCommand {
@@ -203,6 +204,7 @@ struct JoinCommand: AsyncParsableCommand {
             RESTClientConfiguration(servers: join.servers.map { "https://\($0)" }, tls: tls), group: group,
             logger: logger)
         let response = try await client.raw("GET", ClusterSettings.path)
+        let kept: MachineConfig = try await keptFlags(client)
         await client.shutdown()
         guard response.status == 200 else {
             throw CommandFailure("the masters do not tell the cluster's settings: they answer \(response.status)")
@@ -212,9 +214,22 @@ struct JoinCommand: AsyncParsableCommand {
         var ownFlags = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
         // Without `--advertise-address` the worker detects its address at each start, except on a master.
         if try advertiseAddress != nil || machine.settings(.master) != nil { ownFlags += ["--node-ip", join.address] }
-        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(ownFlags, cluster, flags))
+        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(ownFlags, cluster, flags, kept: kept))
+        try ConfigFolder(dataDirectory: directory).install(kept)
         try machine.write(settings)
         return settings
+    }
+
+    /// The flags that `tern config` has stored for this worker.
+    private func keptFlags(_ client: RESTClient) async throws -> MachineConfig {
+        let response: HTTPClientResponse = try await client.raw("GET", ClusterConfig.nodePath)
+        // Masters of earlier builds do not know the path.
+        if [403, 404].contains(response.status) { return MachineConfig() }
+        guard response.status == 200 else {
+            let reason: String = ClusterAccess.Connection.message(response) ?? "status \(response.status)"
+            throw CommandFailure("the masters do not tell this worker's flags: \(reason)")
+        }
+        return try MachineConfig(try JSON.parse(Array(response.body.readableBytesView)))
     }
 
     /// Starts the worker. With `hasNewCertificates`, a running worker is restarted so that it reads them.

@@ -344,6 +344,14 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
+    /// Reads the flags and their files as a start does.
+    func check() throws {
+        var configuration: MasterConfiguration = MasterConfiguration(
+            name: name, dataDirectory: dataDir, identityDirectory: pkiDir ?? "\(dataDir)/pki",
+            advertiseAddress: advertiseAddress, initialCluster: try initialMembers().all)
+        try applySettings(to: &configuration, try log.logger("tern.master"))
+    }
+
     /// Runs the master until a signal arrives.
     func run() async throws {
         Signals.installHandlers(exitsImmediately: true)

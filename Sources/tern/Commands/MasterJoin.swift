@@ -13,6 +13,7 @@ import Protobuf
 import NetHTTP
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct MasterJoin {
@@ -99,7 +100,7 @@ struct MasterJoin {
         let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
         defer { Task { await connection.client.shutdown() } }
         let members = try await connection.members(), settings = try await connection.settings()
-        _ = try checkedFlags(members, settings)
+        _ = try checkedFlags(members, settings, try await connection.config(of: .master, name, identity: folder))
         guard removesFormerMember, let former = members.first(where: { $0.name == name && $0.host != address }) else {
             return
         }
@@ -209,17 +210,21 @@ struct MasterJoin {
         // under this master's address.
         try await connection.requireNodeNameAvailable(name, for: address)
         let cluster = try await connection.settings()
+        let kept: MachineConfig = try await connection.config(of: .master, name, identity: identity)
+        try ConfigFolder(dataDirectory: machine.dataDir).install(kept)
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
             try await addMember(members.map(\.host), port: cluster.storePort)
         }
         var settings = previousSettings ?? ServiceFlags(.master, flags: [])
-        settings.flags = try checkedFlags(members, cluster)
+        settings.flags = try checkedFlags(members, cluster, kept)
         try machine.write(settings)
         return settings
     }
 
     /// The flags of this master's service. Throws if the master or its settings file would not take them.
-    private func checkedFlags(_ members: [StoreMember], _ cluster: ClusterSettings) throws -> [String] {
+    private func checkedFlags(
+        _ members: [StoreMember], _ cluster: ClusterSettings, _ kept: MachineConfig
+    ) throws -> [String] {
         // A member without a name was added but has not started yet.
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
         let initialCluster =
@@ -230,9 +235,9 @@ struct MasterJoin {
             "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
             initialCluster.joined(separator: ","), "--initial-cluster-state", "existing"
         ]
-        let all: [String] = ownFlags + cluster.masterFlags + flags
+        let all: [String] = ownFlags + kept.omitted(from: cluster.masterFlags) + flags
         try MasterCommand.refuseKubernetesFlags(all)
-        _ = try MasterCommand.parse(all)
+        _ = try MasterCommand.parse(kept.arguments(beside: all) { $1 } + all)
         _ = try ServiceFlags(.master, flags: all).text()
         return all
     }

@@ -4,6 +4,7 @@
 import ArgumentParser
 import Logging
 import Operations
+import Recovery
 import Worker
 
 struct MasterWorker {
@@ -64,7 +65,9 @@ extension MachineServices {
         let cluster = try await connection.settings()
         let nodeFlags = MasterWorker.ownFlags(name: node, address: address, directory: directory, cluster: cluster)
         let extraFlags = options.split(separator: " ").map(String.init)
-        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(nodeFlags, cluster, extraFlags))
+        let kept: MachineConfig = try await connection.config(of: .worker, node, identity: "\(dataDir)/pki")
+        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(nodeFlags, cluster, extraFlags, kept: kept))
+        try ConfigFolder(dataDirectory: directory).install(kept)
         try write(settings)
         if try restart(.worker) {
             printLine("This machine also runs a worker, for pods that tolerate masters.")

@@ -218,7 +218,14 @@ struct RemoveCommand: AsyncParsableCommand {
         throw CommandFailure("\(name) still reports. Run 'tern remove \(name)' there, then repeat this with --lost")
     }
 
+    /// Deletes the machine's own flags, and its Node.
     private func forget(_ node: JSON?, _ cluster: ClusterMachines) async throws {
+        if let store = try await ConfigStore.ifUsed(cluster.connection, identity: cluster.identity) {
+            let stored: ClusterConfig = try await store.read()
+            var config: ClusterConfig = stored
+            for machine in [name, node?.name ?? name] { config.forget(machine: machine) }
+            if config != stored { try await store.write(config) }
+        }
         guard let node else { return }
         do {
             try await cluster.connection.client.delete(

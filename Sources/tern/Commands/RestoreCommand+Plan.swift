@@ -20,6 +20,8 @@ extension RestoreCommand {
         /// nil for a snapshot of kubeadm's etcd.
         var files: RestoredFiles?
         var keys: KeyRing?
+        /// This master's flags of `tern config`; nil if they cannot be read.
+        var kept: MachineConfig? = MachineConfig()
         var store: NewStore
         var isCopy: Bool = false
         /// The addresses at which the original cluster answers.
@@ -40,10 +42,6 @@ extension RestoreCommand {
             contents: contents, settings: settings,
             store: contents.begin(after: Generation.bumpNow(from: contents.revision)))
         guard saved == nil else { return plan }
-        do { _ = try MasterCommand.parse(settings.arguments) } catch {
-            throw CommandFailure(
-                "nothing was changed: the master's settings are invalid: \(MasterCommand.message(for: error))")
-        }
         let files: RestoredFiles = try RestoredFiles(
             settings, backup: file, identity: identity, workDirectory: workDirectory)
         let keyFile: String =
@@ -53,8 +51,28 @@ extension RestoreCommand {
         }
         plan.files = files
         plan.notes = plan.store.awaitFencingReports(keys: plan.keys)
+        readConfig(into: &plan)
+        let added: [String] = plan.kept?.arguments(beside: settings.arguments) { $1 } ?? []
+        do { _ = try MasterCommand.parse(added + settings.arguments) } catch {
+            throw CommandFailure(
+                "nothing was changed: the master's settings are invalid: \(MasterCommand.message(for: error))")
+        }
         if !rehearse { try await decideSuccession(&plan) }
         return plan
+    }
+
+    private func readConfig(into plan: inout Plan) {
+        do {
+            let config: ClusterConfig = try RestoredObjects(
+                plan.store.records, revision: plan.store.revision, keys: plan.keys
+            ).config()
+            plan.kept = config.config(of: .master, plan.settings["--name"] ?? "")
+            if config.scopes.isEmpty { return }
+        } catch {
+            plan.kept = nil
+            printError("warning: this master does not get the backup's flags of 'tern config' yet: \(error)")
+        }
+        plan.notes.append("note:  when all machines are back, 'tern config apply' gives them the backup's flags")
     }
 
     /// The restored cluster is the successor if it has the address of a master of the backup, or if the operator says

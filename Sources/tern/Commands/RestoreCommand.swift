@@ -157,6 +157,7 @@ struct RestoreCommand: AsyncParsableCommand {
             }
             try Files.rename(restored, to: path)
         }
+        if let kept = plan.kept { try ConfigFolder(dataDirectory: machine.dataDir).install(kept) }
         try machine.write(plan.settings)
         // `target` is the revision that `--at` or `--revision` selected, or else the newest one.
         printLine("restored \(plan.contents.records.count) keys of revision \(plan.contents.target)")

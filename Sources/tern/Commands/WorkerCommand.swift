@@ -180,13 +180,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
         var configuration = WorkerConfiguration(
             name: name, network: network, dataDirectory: dataDir, masters: backends.compactMap(\.self))
-        try applyNetworkFlags(to: &configuration)
-        try applyPodFlags(to: &configuration)
-        try applyLimitFlags(to: &configuration)
-        configuration.build = ProgramBuild.current
-        configuration.rotatesCertificates = rotateCertificates
-        configuration.tracing = try tracing.settings()
-        configuration.tlsRules = try tls.rules()
+        try applyFlags(to: &configuration)
         let logger = try log.logger("tern.worker", buffer: configuration.log)
         try attachMachine(to: &configuration, logger)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
@@ -209,6 +203,26 @@ struct WorkerCommand: AsyncParsableCommand {
         try await workerTask.value
         try ProgramRestart.execIfRequested()
         Glibc.exit(0)
+    }
+
+    /// Reads the flags and their files as a start does.
+    func check() throws {
+        let backends: [Backend] = masters.split(separator: ",").compactMap { Backend(String($0)) }
+        let address: String = try nodeIp ?? makeAddressDetector(towards: backends.first).find()
+        var configuration: WorkerConfiguration = WorkerConfiguration(
+            name: name, network: try network(address), dataDirectory: dataDir, masters: backends)
+        try applyFlags(to: &configuration)
+        _ = try log.logger("tern.worker")
+    }
+
+    private func applyFlags(to configuration: inout WorkerConfiguration) throws {
+        try applyNetworkFlags(to: &configuration)
+        try applyPodFlags(to: &configuration)
+        try applyLimitFlags(to: &configuration)
+        configuration.build = ProgramBuild.current
+        configuration.rotatesCertificates = rotateCertificates
+        configuration.tracing = try tracing.settings()
+        configuration.tlsRules = try tls.rules()
     }
 
     private func attachMachine(to configuration: inout WorkerConfiguration, _ logger: Logger) throws {

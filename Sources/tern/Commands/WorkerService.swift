@@ -10,7 +10,10 @@ enum WorkerService {
 
     /// Combines the worker's own flags, the cluster's flags and the operator's flags; later ones take precedence.
     /// Throws if the worker would reject the result.
-    static func flags(_ ownFlags: [String], _ cluster: ClusterSettings, _ operatorFlags: [String]) throws -> [String] {
+    static func flags(
+        _ ownFlags: [String], _ cluster: ClusterSettings, _ operatorFlags: [String],
+        kept: MachineConfig = MachineConfig()
+    ) throws -> [String] {
         if let path = KubeletSettings.path(operatorFlags), !path.hasPrefix("/") {
             throw ValidationError("--config \(path): the service needs the whole path, from / on")
         }
@@ -18,7 +21,8 @@ enum WorkerService {
         let namesShutdown: Bool = settings.arguments.contains { $0.hasPrefix("--shutdown-grace-period") }
         let shutdown: [String] = namesShutdown || !MachineServices.hasSystemd ? [] : shutdownFlags
         let flags: [String] =
-            ownFlags + shutdown + cluster.workerFlags(without: settings.flagNamesFromFile) + operatorFlags
+            ownFlags + kept.omitted(from: shutdown + cluster.workerFlags(without: settings.flagNamesFromFile))
+            + operatorFlags
         _ = try WorkerCommand.parse(try KubeletSettings(flags).arguments)
         return flags
     }

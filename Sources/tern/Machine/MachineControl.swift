@@ -50,8 +50,10 @@ struct MachineControl: HTTPService {
         if request.method == "POST", request.path == MachineOrder.path {
             let order: MachineOrder = try MachineOrder.verified(
                 Array(request.body.readableBytesView), start: start, authorityPEM: try Files.text(orders.authorityFile))
-            logger.info("on order: \(order.kind.rawValue)")
-            return try orders.perform(order)
+            if order.kind != .compareConfig { logger.info("on order: \(order.kind.rawValue)") }
+            let answer: JSON = try orders.perform(order)
+            if order.kind == .tryConfig { schedule(.restart, 1, after: response) }
+            return answer
         }
         guard request.method == "POST",
             let action = Action(rawValue: String(request.path.trimmingPrefix(Self.path + "/")))
@@ -67,6 +69,11 @@ struct MachineControl: HTTPService {
         guard action != .freeze || getpid() != 1 else {
             throw Status.badRequest("the first process of a container cannot freeze itself")
         }
+        schedule(action, seconds, after: response)
+        return [:]
+    }
+
+    private func schedule(_ action: Action, _ seconds: Int, after response: HTTPResponseWriter) {
         Self.failure.withLock { $0 = nil }
         logger.warning("on request: \(action.rawValue)")
         // The answer and its audit event leave first.
@@ -78,7 +85,6 @@ struct MachineControl: HTTPService {
                 }
             }
         }
-        return [:]
     }
 
     private func facts(_ request: HTTPRequest) throws -> JSON {

@@ -10,6 +10,11 @@ struct MachineOrder {
     enum Kind: String {
         case checkErasure = "check-erasure"
         case erase
+        case compareConfig = "compare-config"
+        case checkConfig = "check-config"
+        /// The process restarts after its answer.
+        case tryConfig = "try-config"
+        case keepConfig = "keep-config"
     }
 
     static let path: String = MachineControl.path + "/order"

@@ -1,4 +1,4 @@
-// Carries out the verified orders of a master or worker. Orders come from `tern remove` on a master.
+// Carries out the verified orders of a master or worker. Orders come from `tern remove` and `tern config` on a master.
 import API
 import ArgumentParser
 import Operations
@@ -18,8 +18,34 @@ struct OrderService: Sendable {
         switch order.kind {
         case .checkErasure: _ = try erasableMachine()
         case .erase: try erase(try erasableMachine())
+        case .compareConfig:
+            guard MachineControl.isSupervised else { return ConfigStanding(.unmanaged).tree }
+            return RunningConfig.standing(towards: try MachineConfig(order.details)).tree
+        case .checkConfig: try check(try MachineConfig(order.details))
+        case .tryConfig:
+            try folder.propose(
+                try folder.write(try MachineConfig(order.details)),
+                seconds: Int(order.details["timeoutSeconds"]?.int ?? 0))
+        case .keepConfig: try RunningConfig.keep(try MachineConfig(order.details), in: folder)
         }
         return [:]
+    }
+
+    private var folder: ConfigFolder { ConfigFolder(dataDirectory: dataDirectory) }
+
+    private func check(_ config: MachineConfig) throws {
+        let running: String = ProgramBuild.version.dropFirst() + (ProgramBuild.current?.packageSuffix ?? "")
+        guard try Subprocess.run([program, "version", "--package"]) == running + "\n" else {
+            throw Status.badRequest("a restart would change its version. Run 'tern upgrade apply' first")
+        }
+        let (version, own): (ConfigFolder.Version, [String]) = (try folder.write(config), RunningConfig.ownArguments)
+        let result: SubprocessResult = try Subprocess.attempt(
+            [program, "config", "check", "\(ClusterConfig.Scope(role))", "--"] + version.arguments(beside: own) + own)
+        try folder.discard(version)
+        guard result.status == 0 else {
+            throw Status.badRequest(
+                result.output.trimmingPrefix("Error: ").split(separator: "\n").joined(separator: "; "))
+        }
     }
 
     private func erasableMachine() throws -> MachineServices {

@@ -1,0 +1,61 @@
+// Reads and writes the flags that the cluster keeps. It needs a certificate of the store's CA, which only a master's
+// identity directory gives.
+import API
+import APIClient
+import ArgumentParser
+import Objects
+import Operations
+
+struct ConfigStore {
+    /// Names the `tern config` that has begun last. Only that one may go on.
+    private static let writerKey: String = "/tern/config/writer"
+
+    private let client: RESTClient
+    private let store: OffsiteMaster
+    private let writer: JSON = .string(String(UInt64.random(in: 0 ... .max), radix: 16))
+
+    /// Uses the store of the master that answers on this connection.
+    init(_ connection: ClusterAccess.Connection, identity: String) async throws {
+        let name: String = try await connection.fetchJSON("/tern/status", "its name")[text: "name"]
+        guard let host = try await connection.members().first(where: { $0.name == name })?.host else {
+            throw CommandFailure("the master \(name) is no member")
+        }
+        let port: String = try await connection.settings().storePort
+        store = try OffsiteMaster.parse(["--endpoint", "https://\(host.bracketed):\(port)", "--pki-dir", identity])
+        client = connection.client
+    }
+
+    func read() async throws -> ClusterConfig {
+        guard let stored = try await store.read(ClusterConfig.key).value else { return ClusterConfig() }
+        guard let key = try await SettingsKey.find(through: client) else { throw SettingsKey.lost }
+        return try ClusterConfig(stored, key)
+    }
+
+    func write(_ config: ClusterConfig) async throws {
+        if config.scopes.isEmpty { return try await store.write(ClusterConfig.key, .none) }
+        try await store.write(
+            ClusterConfig.key, try config.sealed(with: try await SettingsKey.findOrCreate(through: client)))
+    }
+
+    /// Makes an earlier command stop before its next step. So an interrupted one leaves no lock behind.
+    func claim() async throws {
+        try await store.write(Self.writerKey, writer)
+        // A restart or a write that the earlier command has just sent shows by then.
+        try await Task.sleep(for: .seconds(2))
+    }
+
+    func isClaimed() async throws -> Bool { try await store.read(Self.writerKey).value == writer }
+
+    /// For commands that every cluster uses. One that has no key for settings is not asked for more.
+    static func ifUsed(_ connection: ClusterAccess.Connection, identity: String) async throws -> ConfigStore? {
+        guard try await SettingsKey.find(through: connection.client) != nil else { return nil }
+        return try await ConfigStore(connection, identity: identity)
+    }
+}
+
+extension ClusterAccess.Connection {
+    /// The flags for a service that joins on a master's machine.
+    func config(of role: ServiceFlags.Role, _ name: String, identity: String) async throws -> MachineConfig {
+        try await ConfigStore.ifUsed(self, identity: identity)?.read().config(of: role, name) ?? MachineConfig()
+    }
+}
