@@ -99,6 +99,17 @@ try_going_back() {
   eventually 60 config; ready blue gray
 }
 
+try_offsite() {
+  step "the leader makes offsite backups with credentials that the store has encrypted"
+  # shellcheck disable=SC2016 # for the machine's shell
+  on red sh -ec 'cd /root; rm -f key; age-keygen -o key; printf "[far]\ntype = local\n# the password\n" >rclone.conf
+    tern member transfer green
+    tern offsite enable far:/var/log/tern/far --rclone-config rclone.conf --recipient "$(age-keygen -y key)" --schedule "@every 5s"'
+  eventually 60 on green sh -c 'ls /var/log/tern/far/tern-*.age'
+  on red tern offsite disable
+  ! on red grep -rq 'the password' /var/lib/tern/store || fail "the store has the credentials unencrypted"
+}
+
 try_copy() {
   step "a copy reaches no machine of its original"
   on red sh -c 'rm -rf /opt/saved; tern backup /opt/saved'; cp "$work"/red/opt/saved/* "$work/spare/opt/backup"
@@ -197,6 +208,6 @@ try_shrinking() {
   config set masters -- --event-ttl 24h; config unset worker/gray max-pods; eventually 30 pods_max gray 60
 }
 
-for part in ${PARTS-found_fleet try_config try_going_back try_copy try_wrong_joins try_refusals try_removals
-  try_replacements try_shrinking}; do $part; done
+for part in ${PARTS-found_fleet try_config try_going_back try_offsite try_copy try_wrong_joins try_refusals
+  try_removals try_replacements try_shrinking}; do $part; done
 step "everything passed"

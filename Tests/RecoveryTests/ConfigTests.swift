@@ -53,6 +53,13 @@ import Testing
         #expect(throws: SettingsKey.lost) { try ClusterConfig(stored, SettingsKey()) }
     }
 
+    @Test func `offsite credentials are encrypted once, and unencrypted ones still open`() throws {
+        let (plain, key) = (OffsiteSettings(["rclone": "pass = a b"]), SettingsKey())
+        let stored = OffsiteSettings(try plain.sealed(with: key).sealed(with: key).tree)
+        #expect(!stored.rcloneConfiguration.contains("a b"))
+        #expect(try stored.opened(with: key) == plain && plain.opened(with: key) == plain)
+    }
+
     @Test func `a joining machine's file gets no default for a flag that the cluster keeps`() throws {
         #expect(try config("--a 1 --no-b").omitted(from: words("--a 2 --c 3 --b")) == ["--c", "3"])
     }

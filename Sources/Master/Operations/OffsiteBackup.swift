@@ -11,6 +11,7 @@ package struct OffsiteSettings: Hashable, Sendable {
     package var recipients: [String]
     package var schedule: String
     package var keep: Int
+    /// The text of `rclone.conf`, encrypted if `isSealed`.
     package var rcloneConfiguration: String
     /// A restored copy of the cluster has another ID, and must not prune the original's backups.
     package var cluster: String
@@ -30,6 +31,28 @@ package struct OffsiteSettings: Hashable, Sendable {
             "schedule": .string(schedule),
             "keep": .int(Int64(keep)), "rclone": .string(rcloneConfiguration), "cluster": .string(cluster)
         ]
+    }
+}
+
+extension OffsiteSettings {
+    private static let sealedPrefix: String = "tern:sealed:"
+
+    package var isSealed: Bool { rcloneConfiguration.hasPrefix(Self.sealedPrefix) }
+
+    /// The settings with encrypted credentials.
+    package func sealed(with key: SettingsKey) throws -> OffsiteSettings {
+        if isSealed { return self }
+        var result: OffsiteSettings = self
+        result.rcloneConfiguration = Self.sealedPrefix + (try key.seal(Array(rcloneConfiguration.utf8), at: Self.key))
+        return result
+    }
+
+    package func opened(with key: SettingsKey) throws -> OffsiteSettings {
+        guard isSealed else { return self }
+        var result: OffsiteSettings = self
+        let text: String = String(rcloneConfiguration.dropFirst(Self.sealedPrefix.count))
+        result.rcloneConfiguration = String(decoding: try key.open(text, at: Self.key), as: UTF8.self)
+        return result
     }
 }
 

@@ -306,15 +306,14 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.hasAddress = { address in
             do { return try LocalAddresses.all().contains(address) } catch { return nil }
         }
-        configuration.machine.offsiteTrialCommand = [
-            executablePath(), "offsite", "try", "--name=\(configuration.name)", "--data-dir",
-            Files.realPath(dataDir) ?? dataDir
+        let own: [String] = [
+            "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir", configuration.identityDirectory,
+            "--endpoint", "https://\(advertiseAddress.bracketed):\(storePort)", "--server",
+            "\(advertiseAddress.bracketed):\(securePort)"
         ]
-        configuration.machine.offsiteCommand = [
-            executablePath(), "offsite", "run", "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir",
-            configuration.identityDirectory,
-            "--endpoint", "https://\(advertiseAddress.bracketed):\(storePort)"
-        ]
+        configuration.machine.offsiteTrialCommand =
+            [executablePath(), "offsite", "try", "--name=\(configuration.name)"] + own
+        configuration.machine.offsiteCommand = [executablePath(), "offsite", "run"] + own
     }
 
     /// `MasterNode.enter` first joins the existing cluster if the store is empty, and calls its closure when an attempt

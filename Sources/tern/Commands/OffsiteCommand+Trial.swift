@@ -7,7 +7,7 @@ import Operations
 import System
 
 extension OffsiteCommand {
-    struct Try: ParsableCommand {
+    struct Try: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Send a small file the way of a backup, with the settings on standard input.",
             shouldDisplay: false)
@@ -16,8 +16,9 @@ extension OffsiteCommand {
         @Option(help: "This master's name.") var name: String
         @OptionGroup var master: OffsiteMaster
 
-        func run() throws {
-            let settings: OffsiteSettings = OffsiteSettings(try JSON.parse(try Files.read("/dev/stdin")))
+        func run() async throws {
+            let settings: OffsiteSettings = try await master.opened(
+                OffsiteSettings(try JSON.parse(try Files.read("/dev/stdin"))))
             let scratch: OpenFile = try master.lockScratch()
             defer { withExtendedLifetime(scratch) {} }
             let folder: String = try master.prepare(settings, scratch)

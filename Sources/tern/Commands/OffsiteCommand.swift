@@ -1,5 +1,6 @@
 // `tern offsite`: encrypted backups at a remote place. The leading master starts `run` on the schedule.
 import API
+import APIClient
 import ArgumentParser
 import Glibc
 import KVCore
@@ -103,7 +104,39 @@ struct OffsiteCommand: ParsableCommand {
 struct OffsiteMaster: ParsableArguments {
     @Option(help: "The client URL of a master's store. [default: this master's]") var endpoint: String?
     @Option(help: "The cluster's identity directory. [default: this master's]") var pkiDir: String?
+    /// The API of the master that starts the command, as `host:port`.
+    @Option(help: .private) var server: String?
     @OptionGroup var machine: MachineServices
+
+    /// A master that has just started makes its trial before it has a leader.
+    private static let keySecondsMax: Int = 30
+
+    /// A client of the API beside the store; nil if only the store's address is known.
+    private func client() throws -> RESTClient? {
+        if let server { return try ClusterAccess(identity: try member().pkiDir ?? "", servers: [server]).open().client }
+        return try machine.settings(.master).map { try InstalledMaster($0).open().client }
+    }
+
+    private func sealed(_ settings: OffsiteSettings) async throws -> OffsiteSettings {
+        guard endpoint == nil, let client = try client() else { return settings }
+        defer { Task { await client.shutdown() } }
+        return try settings.sealed(with: try await SettingsKey.findOrCreate(through: client))
+    }
+
+    func opened(_ settings: OffsiteSettings) async throws -> OffsiteSettings {
+        guard settings.isSealed else { return settings }
+        guard let client = try client() else {
+            throw CommandFailure("the credentials are encrypted: run this on a master")
+        }
+        defer { Task { await client.shutdown() } }
+        let deadline: ContinuousClock.Instant = .now + .seconds(Self.keySecondsMax)
+        while true {
+            do {
+                guard let key = try await SettingsKey.find(through: client) else { throw SettingsKey.lost }
+                return try settings.opened(with: key)
+            } catch is StatusError where .now < deadline { try await Task.sleep(for: .seconds(1)) }
+        }
+    }
 
     private func member() throws -> EndpointArguments {
         let installed: InstalledMaster? = try machine.settings(.master).map { InstalledMaster($0) }
@@ -122,7 +155,7 @@ struct OffsiteMaster: ParsableArguments {
     /// Stores the settings for this cluster, if they pass the trials of the masters' services and a backup works.
     func adopt(_ given: OffsiteSettings) async throws {
         try await requireNoOriginal(using: given.remote)
-        var settings: OffsiteSettings = given
+        var settings: OffsiteSettings = try await sealed(given)
         settings.cluster = try await read(OffsiteSettings.key).cluster
         try await requireTrials(settings)
         try await backUp(settings, try lockScratch())
@@ -153,7 +186,7 @@ struct OffsiteMaster: ParsableArguments {
     func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
         // The lock ends with `scratch`, and the master's trial must not begin in the same folder before.
         defer { withExtendedLifetime(scratch) {} }
-        let folder: String = try prepare(settings, scratch)
+        let folder: String = try prepare(try await opened(settings), scratch)
         defer { removeWork(folder) }
         let remote: OffsiteRemote = try OffsiteRemote(configuration: "\(folder)/rclone.conf", scratch: folder)
         var result: OffsiteResult = OffsiteResult([:])
