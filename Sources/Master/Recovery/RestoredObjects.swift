@@ -51,10 +51,20 @@ package struct RestoredObjects {
         try tree(OffsiteSettings.key).map(OffsiteSettings.init)?.remote ?? ""
     }
 
+    /// The flags that `tern config` has stored.
+    package func config() throws -> ClusterConfig {
+        guard let stored = try tree(ClusterConfig.key) else { return ClusterConfig() }
+        guard
+            let record = records.get(
+                StoreKey.object(.secrets, namespace: SettingsKey.namespace, name: SettingsKey.name))
+        else { throw SettingsKey.lost }
+        return try ClusterConfig(stored, try SettingsKey(secret: try object(record, "v1", "Secret")))
+    }
+
     /// Not nil if the store is that of a copy.
     package func original() throws -> OriginalCluster? { try tree(OriginalCluster.key).map { OriginalCluster($0) } }
 
-    /// Takes away the names that lead to `original`. A copy of a copy keeps its record of the first original.
+    /// Takes away the names and addresses that lead to `original`. A copy of a copy remembers the first original.
     package mutating func becomeCopy(of original: OriginalCluster) throws {
         if let record = records.get(Self.namesKey) {
             var configMap: JSON = try object(record, "v1", "ConfigMap")
@@ -63,6 +73,12 @@ package struct RestoredObjects {
             try names.use(endpoint: "")
             configMap["data"] = names.configMap["data"]
             try replace(record, with: configMap)
+        }
+        // Masters call kubelets, and workers each other, only at these. A worker of the copy reports its own again.
+        for record in all(StoreKey.prefix(.nodes)) {
+            var node: JSON = try object(record, "v1", "Node")
+            node["status", "addresses"] = .none
+            try replace(record, with: node)
         }
         guard try self.original() == nil else { return }
         records.put(

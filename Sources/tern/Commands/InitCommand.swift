@@ -8,6 +8,7 @@ import Glibc
 import Master
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct InitCommand: AsyncParsableCommand {
@@ -38,6 +39,7 @@ struct InitCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to set up a master")
+        try machine.requireNoDeparture()
         if worker { try machine.requireWorkerPrerequisites() }
         let otherMasters = try (masters ?? "").split(separator: ",").map { try MachineAddress.resolve(String($0)) }
         var settings: ServiceFlags
@@ -210,6 +212,7 @@ struct InitCommand: AsyncParsableCommand {
         try Files.makeDirectory(identity, mode: 0o700)
         try HardwareReport.disk(machine.dataDir)
         _ = try ClusterIdentity(directory: identity)
+        try ConfigFolder(dataDirectory: machine.dataDir).install(MachineConfig())
         try machine.write(settings)
         return settings
     }

@@ -11,6 +11,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct JoinCommand: AsyncParsableCommand {
@@ -93,6 +94,7 @@ struct JoinCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to set up this machine")
+        try machine.requireNoDeparture()
         let backends = try self.backends()
         let name = try MachineAddress.name(name)
         let address = try MachineAddress.resolve(advertiseAddress, towards: backends.first?.host)
@@ -100,6 +102,7 @@ struct JoinCommand: AsyncParsableCommand {
         logger.logLevel = .error
         let group = MultiThreadedEventLoopGroup.singleton
         let (token, identityKey) = try secrets()
+        if worker || !isMaster { try requireValidWorkerFlags() }
         if let identityKey {
             let join = MasterJoin(
                 name: name, address: address, servers: backends, token: token, caHash: caHash, identityKey: identityKey,
@@ -143,6 +146,13 @@ struct JoinCommand: AsyncParsableCommand {
         }
         try start(
             settings, hasNewCertificates: try existing != nil && join.files.certificateTexts() != formerCertificates)
+    }
+
+    /// Finds a wrong flag before the master joins, or the token and the node's name are used up.
+    private func requireValidWorkerFlags() throws {
+        let given: [String] = isMaster ? workerOptions.split(separator: " ").map(String.init) : flags
+        _ = try ServiceFlags(.worker, flags: given).text()
+        _ = try WorkerService.flags(["--name=a", "--data-dir=/a", "--masters=a:1"], ClusterSettings(), given)
     }
 
     /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join
@@ -194,6 +204,7 @@ struct JoinCommand: AsyncParsableCommand {
             RESTClientConfiguration(servers: join.servers.map { "https://\($0)" }, tls: tls), group: group,
             logger: logger)
         let response = try await client.raw("GET", ClusterSettings.path)
+        let kept: MachineConfig = try await keptFlags(client)
         await client.shutdown()
         guard response.status == 200 else {
             throw CommandFailure("the masters do not tell the cluster's settings: they answer \(response.status)")
@@ -203,9 +214,22 @@ struct JoinCommand: AsyncParsableCommand {
         var ownFlags = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
         // Without `--advertise-address` the worker detects its address at each start, except on a master.
         if try advertiseAddress != nil || machine.settings(.master) != nil { ownFlags += ["--node-ip", join.address] }
-        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(ownFlags, cluster, flags))
+        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(ownFlags, cluster, flags, kept: kept))
+        try ConfigFolder(dataDirectory: directory).install(kept)
         try machine.write(settings)
         return settings
+    }
+
+    /// The flags that `tern config` has stored for this worker.
+    private func keptFlags(_ client: RESTClient) async throws -> MachineConfig {
+        let response: HTTPClientResponse = try await client.raw("GET", ClusterConfig.nodePath)
+        // Masters of earlier builds do not know the path.
+        if [403, 404].contains(response.status) { return MachineConfig() }
+        guard response.status == 200 else {
+            let reason: String = ClusterAccess.Connection.message(response) ?? "status \(response.status)"
+            throw CommandFailure("the masters do not tell this worker's flags: \(reason)")
+        }
+        return try MachineConfig(try JSON.parse(Array(response.body.readableBytesView)))
     }
 
     /// Starts the worker. With `hasNewCertificates`, a running worker is restarted so that it reads them.

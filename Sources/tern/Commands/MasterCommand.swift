@@ -295,7 +295,10 @@ struct MasterCommand: AsyncParsableCommand {
     }
 
     private func attachMachine(to configuration: inout MasterConfiguration, _ logger: Logger) {
-        configuration.machine.control = MachineControl(allowsDrills: drills, logger: logger) {
+        let orders: OrderService = OrderService(
+            role: .master, name: name, dataDirectory: dataDir,
+            authorityFile: "\(configuration.identityDirectory)/ca.crt")
+        configuration.machine.control = MachineControl(allowsDrills: drills, orders: orders, logger: logger) {
             [cut = configuration.machine.cut] in cut.begin(seconds: $0)
         }
         configuration.machine.isDevelopmentHost = getenv("TERN_DEVELOPMENT") != nil
@@ -303,15 +306,14 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.hasAddress = { address in
             do { return try LocalAddresses.all().contains(address) } catch { return nil }
         }
-        configuration.machine.offsiteTrialCommand = [
-            executablePath(), "offsite", "try", "--name=\(configuration.name)", "--data-dir",
-            Files.realPath(dataDir) ?? dataDir
+        let own: [String] = [
+            "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir", configuration.identityDirectory,
+            "--endpoint", "https://\(advertiseAddress.bracketed):\(storePort)", "--server",
+            "\(advertiseAddress.bracketed):\(securePort)"
         ]
-        configuration.machine.offsiteCommand = [
-            executablePath(), "offsite", "run", "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir",
-            configuration.identityDirectory,
-            "--endpoint", "https://\(advertiseAddress.bracketed):\(storePort)"
-        ]
+        configuration.machine.offsiteTrialCommand =
+            [executablePath(), "offsite", "try", "--name=\(configuration.name)"] + own
+        configuration.machine.offsiteCommand = [executablePath(), "offsite", "run"] + own
     }
 
     /// `MasterNode.enter` first joins the existing cluster if the store is empty, and calls its closure when an attempt
@@ -339,6 +341,14 @@ struct MasterCommand: AsyncParsableCommand {
             if taken.isEmpty { throw error }
             throw CommandFailure("\(error)" + taken.joined())
         }
+    }
+
+    /// Reads the flags and their files as a start does.
+    func check() throws {
+        var configuration: MasterConfiguration = MasterConfiguration(
+            name: name, dataDirectory: dataDir, identityDirectory: pkiDir ?? "\(dataDir)/pki",
+            advertiseAddress: advertiseAddress, initialCluster: try initialMembers().all)
+        try applySettings(to: &configuration, try log.logger("tern.master"))
     }
 
     /// Runs the master until a signal arrives.

@@ -20,16 +20,16 @@ struct MachineControl: HTTPService {
     static let path: String = "/tern/machine"
     static let secondsMax: Int = 60
     /// Set by the packaged units. Without it nothing may start the program again, so it replaces itself.
-    private static let isSupervised: Bool = getenv("TERN_SUPERVISED") != nil
+    static let isSupervised: Bool = getenv("TERN_SUPERVISED") != nil
 
     /// Why the last action failed after its answer had left.
     private static let failure: Mutex<String?> = Mutex(nil)
 
     let allowsDrills: Bool
+    let orders: OrderService
     let logger: Logger
     let cutOff: @Sendable (_ seconds: Int) throws -> Void
-    /// Read at the start, because the kernel's name for it changes when a package replaces the file.
-    private let program: String = executablePath()
+    private var program: String { orders.program }
     private let start: String = String(UInt64.random(in: 0 ... .max), radix: 16)
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
@@ -47,6 +47,14 @@ struct MachineControl: HTTPService {
 
     private func serve(_ request: HTTPRequest, _ response: HTTPResponseWriter) throws -> JSON {
         if request.method == "GET", request.path == Self.path { return try facts(request) }
+        if request.method == "POST", request.path == MachineOrder.path {
+            let order: MachineOrder = try MachineOrder.verified(
+                Array(request.body.readableBytesView), start: start, authorityPEM: try Files.text(orders.authorityFile))
+            if order.kind != .compareConfig { logger.info("on order: \(order.kind.rawValue)") }
+            let answer: JSON = try orders.perform(order)
+            if order.kind == .tryConfig { schedule(.restart, 1, after: response) }
+            return answer
+        }
         guard request.method == "POST",
             let action = Action(rawValue: String(request.path.trimmingPrefix(Self.path + "/")))
         else {
@@ -61,6 +69,11 @@ struct MachineControl: HTTPService {
         guard action != .freeze || getpid() != 1 else {
             throw Status.badRequest("the first process of a container cannot freeze itself")
         }
+        schedule(action, seconds, after: response)
+        return [:]
+    }
+
+    private func schedule(_ action: Action, _ seconds: Int, after response: HTTPResponseWriter) {
         Self.failure.withLock { $0 = nil }
         logger.warning("on request: \(action.rawValue)")
         // The answer and its audit event leave first.
@@ -72,14 +85,13 @@ struct MachineControl: HTTPService {
                 }
             }
         }
-        return [:]
     }
 
     private func facts(_ request: HTTPRequest) throws -> JSON {
         let libraries: [String] = ["/lib", "/lib64", "/usr/lib", "/usr/lib64"].filter(Files.exists)
         var facts: JSON = [
             "start": .string(start), "drills": .bool(allowsDrills), "program": .string(program),
-            "libraries": .array(libraries.map { .string($0) })
+            "libraries": .array(libraries.map { .string($0) }), "orders": true
         ]
         facts["failure"] = Self.failure.withLock { $0 }.map { .string($0) }
         if request.query("installed") != nil {
