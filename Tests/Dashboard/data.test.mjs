@@ -8,6 +8,13 @@ const data = await import(`data:text/javascript,${encodeURIComponent(source)}`);
 const now = 1_700_000_000_000;
 
 const tests = {
+  "a dead machine is one trouble, and a running pod elsewhere is called not ready"() {
+    const pod = (name, Node) => ({ name, namespace: "a", created: 0, cells: { Status: "Running", Ready: "0/1", Node } });
+    const findings = [{ name: "master-down", subject: "m2", since: "2023-11-14T22:13:00Z" }];
+    const state = { heardAt: now, masters: { health: { findings } }, pods: [pod("etcd-m2", "m2"), pod("web", "w1")] };
+    assert.deepEqual(data.troubles(state, now).map((one) => one.title), ["master-down: m2", "Pod web: not ready"]);
+  },
+
   "rows take their cells by column name, and an event's row the columns of the list"() {
     const object = { metadata: { name: "web", namespace: "shop", uid: "u1", creationTimestamp: "2023-11-14T22:13:00Z" } };
     const table = { columnDefinitions: [{ name: "Name" }, { name: "Status" }], rows: [{ cells: ["web", "Running"], object }] };

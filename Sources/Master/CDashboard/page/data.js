@@ -150,12 +150,16 @@ export function ignorance(state, now) {
 /** The findings of the masters' verdict that count, then the pods in trouble: `{title, text, remedy, pod}`. */
 export function troubles(state, now) {
   if (ignorance(state, now)) return [];
-  const findings = (state.masters.health?.findings ?? []).filter((one) => !one.accepted).map((one) => ({
+  const counted = (state.masters.health?.findings ?? []).filter((one) => !one.accepted);
+  const findings = counted.map((one) => ({
     title: `${one.name}: ${one.subject}`, remedy: one.remedy,
     text: `${one.evidence} (${one.level} for ${age(Date.parse(one.since), now)})`,
   }));
-  const pods = selectPods(state.pods, "", now).filter((one) => one.tone === "bad")
-    .map(({ pod }) => ({ title: `Pod ${pod.name}: ${pod.cells.Status}`, text: `in ${pod.namespace}`, pod }));
+  // The finding about a machine explains its pods.
+  const stopped = new Set(counted.filter((one) => /^(master|node)-(down|not-ready)$/.test(one.name)).map((one) => one.subject));
+  const status = (pod) => (pod.cells.Status === "Running" ? "not ready" : pod.cells.Status);
+  const pods = selectPods(state.pods, "", now).filter((one) => one.tone === "bad" && !stopped.has(one.pod.cells.Node))
+    .map(({ pod }) => ({ title: `Pod ${pod.name}: ${status(pod)}`, text: `in ${pod.namespace}`, pod }));
   return [...findings, ...pods];
 }
 
