@@ -26,11 +26,12 @@ Look = Callable[[], tuple[bool, str]]
 
 
 def watch(look: Look, began: float, seconds: float, is_excused: Callable[[], bool]) -> tuple[float | None, str]:
-    """The seconds until a look succeeded, and what the last one showed. It must have begun in time."""
+    """The seconds until a look succeeded, and what the last one showed. It must have ended in time."""
     while True:
         is_right, text = look()
         if is_right:
-            return time.monotonic() - began, text
+            after = time.monotonic() - began
+            return (after, text) if after <= seconds else (None, f"only after {after:.0f} s: {text}")
         time.sleep(2)
         if time.monotonic() - began > seconds or is_excused():
             return None, text
@@ -50,7 +51,8 @@ class Matrix:
         def look() -> tuple[bool, str]:
             reading = SIGNALS[name](self.cluster)
             is_alarm = reading.is_alarm() or (fault.silences_masters and not reading.verdicts)
-            return (is_alarm or not fault.concerns_verdict) and reading.names(fault.subjects), str(reading)
+            is_named = reading.names(fault.subjects) and fault.finding in reading.text
+            return (is_alarm or not fault.concerns_verdict) and is_named, str(reading)
 
         return look
 
@@ -61,7 +63,8 @@ class Matrix:
             def alert() -> tuple[bool, str]:
                 new = sorted(prometheus.alerts() - old_alerts)
                 for name, labels, _ in new:
-                    if name == fault.alert or (name in prometheus.VERDICT_ALERTS and names(labels, fault.subjects)):
+                    is_named = names(labels, fault.subjects) and fault.finding in labels
+                    if name == fault.alert or (name in prometheus.VERDICT_ALERTS and is_named):
                         return True, labels
                 return False, f"the new alerts are {new}"
 

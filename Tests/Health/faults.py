@@ -24,6 +24,8 @@ class Fault:
     concerns_verdict: bool = True
     # The alert that must show it. Without one, an alert of the verdict must name a subject.
     alert: str = ""
+    # The finding that every signal of the verdict must name, where another could pass for it.
+    finding: str = ""
 
 
 @dataclass
@@ -81,6 +83,7 @@ def own_disk(cluster: Cluster, master: str) -> Iterator[Path]:
         if not os.path.ismount(store):
             raise Failure(f"{store} has no disk of its own")
         wait_for("the master runs on its new disk", cluster.works)
+        wait_for("its restart is no finding", lambda: all(cluster.ask(m, "/tern/health")[0] == 200 for m in MASTERS))
         yield store
         wait_for("the master works without a restart", cluster.works)
     finally:
@@ -142,7 +145,7 @@ def followers_cut_apart(cluster: Cluster) -> Iterator[Fault]:
         return cluster.get(address(one), 6443, "/livez", origin=other)[0] == 0
 
     with dropped(cluster, one, f"ip saddr {address(other)}"):
-        yield Fault([one, other], is_cut)
+        yield Fault([one, other], is_cut, finding="link-down")
 
 
 @row(programs=("mkfs.ext4", "fsfreeze"))
@@ -158,13 +161,29 @@ def hung_disk(cluster: Cluster) -> Iterator[Fault]:
             cluster.run("fsfreeze", "--unfreeze", store)
 
 
+@row(seconds=40, programs=("mkfs.ext4", "fsfreeze"))
+def hung_disk_no_spare(cluster: Cluster) -> Iterator[Fault]:
+    def write_fails() -> bool:
+        write = ("kubectl", "annotate", "--overwrite", "namespace", TRAP, f"hung={os.urandom(4).hex()}")
+        return cluster.attempt(*write, seconds=5).returncode != 0
+
+    _, one, other = cluster.roles()
+    with own_disk(cluster, one) as store, killed(cluster, other):
+        cluster.run("fsfreeze", "--freeze", store)
+        try:
+            wait_for("a write meets the frozen disk", write_fails)
+            yield Fault([], write_fails, finding="no-majority")
+        finally:
+            cluster.run("fsfreeze", "--unfreeze", store)
+
+
 @row(programs=("mkfs.ext4",))
 def full_disk(cluster: Cluster) -> Iterator[Fault]:
     follower = cluster.roles()[1]
     with own_disk(cluster, follower) as store:
         try:
             cluster.run("fallocate", "--length", shutil.disk_usage(store).free - (1 << 20), store / "filler")
-            yield Fault([follower], lambda: shutil.disk_usage(store).free < 8 << 20)
+            yield Fault([follower], lambda: shutil.disk_usage(store).free < 8 << 20, finding="master-disk-low")
         finally:
             (store / "filler").unlink(missing_ok=True)
 

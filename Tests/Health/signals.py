@@ -38,6 +38,7 @@ class Reading:
 def counted(findings: list[dict]) -> str:
     """The findings that count, without their remedies, which may name any machine."""
     troubles = [found for found in findings if not found.get("accepted") and found.keys() & {"evidence", "trouble"}]
+    troubles += [found["finding"] for found in troubles if "finding" in found]
     keys = ("name", "subject", "evidence", "trouble")
     return "; ".join(" ".join(found[key] for key in keys if key in found) for found in troubles)
 
