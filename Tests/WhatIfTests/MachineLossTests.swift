@@ -77,6 +77,16 @@ private func loss(_ objects: [Object], other: Object = node("w2")) throws -> Mac
         #expect(try survivals([all, all]) == [false, false, true])
     }
 
+    @Test func `a master whose API is silent still votes for those that hear its store`() throws {
+        func survivals(m3Hears peers: Set<String>) throws -> [Bool] {
+            let silent = ["m1", "m2"].map { Voter(name: $0, host: $0, isReady: false, peers: nil) }
+            let voters = silent + [Voter(name: "m3", host: "m3", isReady: true, peers: peers)]
+            return try losses([node("w1")], voters: voters).map(\.controlPlaneSurvives)
+        }
+        #expect(try survivals(m3Hears: ["m1", "m2"]) == [true, true, false, true])
+        #expect(try survivals(m3Hears: ["m1"]) == [false, true, false, true])
+    }
+
     @Test func `a master and a node with one address are one machine`() throws {
         let found = try losses([node("w1")], voters: [Voter(name: "m1", host: "address-w1", isReady: true, peers: [])])
         #expect(found.map(\.text) == ["if w1 dies: the control plane STOPS, so no pod is replaced"])

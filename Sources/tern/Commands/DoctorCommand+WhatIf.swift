@@ -67,9 +67,10 @@ extension DoctorCommand {
         let masters: [MasterFacts] = try await connection.masterFacts(identity: identity)
         return members.map { member in
             let facts: MasterFacts? = masters.first { $0.name == member.name }
+            let peers: Set<String> = Set(members.filter { facts?.isConnectedTo($0.id) == true }.map(\.name))
             return Voter(
                 name: member.name, host: member.host, isReady: facts?.metrics != nil && facts?.unready == nil,
-                peers: Set(members.filter { facts?.isConnectedTo($0.id) == true }.map(\.name)))
+                peers: facts?.metrics == nil ? nil : peers)
         }
     }
 }
