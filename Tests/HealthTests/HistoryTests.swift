@@ -164,6 +164,18 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
             ])
     }
 
+    @Test func `a master that starts without a majority has that recorded afterwards`() {
+        var (first, store) = (MasterJournal(master: "m1", electionTimeout: .zero), Store())
+        let finding = HealthFinding(
+            name: "no-majority", subject: "cluster", level: .failing, since: Double(start / 1000), evidence: "",
+            remedy: "")
+        first.observe(Verdict(findings: [finding]), now: start + 6000)
+        first.follow("m1", term: 7, at: moment(minute))
+        first.observe(Verdict(findings: []), now: start + minute)
+        store.lead { $0.observe(journals: [sent(first)], term: 7, now: start + minute) }
+        #expect(store.messages().count { $0.hasPrefix("Finding no-majority (cluster)") } == 2)
+    }
+
     @Test func `a leader that died before it wrote is recorded by the next, and a short loss is no election`() {
         var (third, store) = (journal("m3"), Store())
         third.loseLeader(isConnected: true, at: moment(100))

@@ -63,7 +63,19 @@ struct JudgementTests {
         observer.watch(broken, seconds: 1)
         observer.freeze(seconds: 16)
         #expect(observer.verdict.labels == ["verdict-missing cluster"] && observer.verdict.isMissing)
-        #expect(observer.watch(broken, seconds: 1) == .ok)
+        observer.watch(broken, seconds: 1)
+        #expect(observer.verdict.labels == ["verdict-missing cluster"])
+        #expect(observer.watch(Scene(), seconds: 1) == .ok)
+    }
+
+    @Test(arguments: [false, true])
+    mutating func `a master that thaws beside a dead one never says ok`(frozeWithinRound: Bool) {
+        var interrupted = Scene()
+        interrupted.mastersAge = .seconds(30)
+        observer.freeze(seconds: 30)
+        if frozeWithinRound { observer.watch(interrupted, seconds: 1) }
+        for _ in 0..<10 { #expect(observer.watch(broken, seconds: 1) == .atRisk) }
+        #expect(observer.verdict.labels == ["master-down m2"])
     }
 
     @Test func `a master that starts beside a dead one never says ok`() {

@@ -32,7 +32,7 @@ package struct Judgement: Sendable {
 
     private struct Course: Sendable {
         var began: HealthTime
-        /// It was there in the first round, so it may be much older.
+        /// It was there in the first round after a start or a gap, so it may be much older.
         var isOfUnknownAge: Bool
         var isHearsay: Bool = false
         var finding: HealthFinding?
@@ -50,13 +50,15 @@ package struct Judgement: Sendable {
         // Nothing is known about a gap between two rounds, so no symptom has lasted through it.
         let isContinued: Bool = previous?.isCurrent(at: now) ?? false
         let known: [Fault: Course] = (previous?.courses ?? [:]).filter { isContinued || $0.value.finding != nil }
+        // A master that froze within a round has finished that round with old evidence.
+        let wasBlind: Bool = !isContinued || known.keys.contains { $0.name == .evidenceOld }
         var waiting: [Part: Symptom] = [:]
         var doubt: Symptom?
         for symptom in rules.symptoms {
             let fault = Fault(name: symptom.name, subject: symptom.subject)
             guard courses[fault] == nil else { continue }
             var course: Course =
-                Self.course(of: fault, in: known) ?? Course(began: now, isOfUnknownAge: previous == nil)
+                Self.course(of: fault, in: known) ?? Course(began: now, isOfUnknownAge: wasBlind)
             // A master that has just returned is still missed by the others.
             if symptom.isHearsay, !course.isHearsay, course.finding == nil { course.began = now }
             course.isHearsay = symptom.isHearsay
@@ -72,7 +74,7 @@ package struct Judgement: Sendable {
         keepUnended(known, waiting, rules)
         findings = courses.values.compactMap(\.finding).sorted { ($0.name, $0.subject) < ($1.name, $1.subject) }
         guard let doubt else { return }
-        let text: String = "this master has just started, and still checks \(doubt.name.rawValue) of \(doubt.subject)"
+        let text: String = "this master was away, and still checks \(doubt.name.rawValue) of \(doubt.subject)"
         findings += Verdict.missing(text, since: now.wall).findings
     }
 

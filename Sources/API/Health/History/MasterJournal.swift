@@ -124,8 +124,10 @@ package struct MasterJournal: Sendable {
             episode.ended = now
             excerpt.episodes = excerpt.episodes.suffix(Self.episodesMax - 1) + [episode]
         }
-        // A master that has just started and has not found the leader yet says nothing about the cluster.
-        if loss != nil { openEpisodes(now: now) }
+        // A master that has just started and has not found the leader yet says nothing about the cluster, until it
+        // has found that there is none.
+        let isLeaderless: Bool = verdict.findings.contains { $0.name == FindingName.noMajority.rawValue }
+        if loss != nil || isLeaderless { openEpisodes(now: now) }
     }
 
     private mutating func openEpisodes(now: Int64) {
