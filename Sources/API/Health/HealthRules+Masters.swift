@@ -53,7 +53,7 @@ extension HealthRules {
             .masterDown, master.name, "\(master.host) does not answer",
             remedy: remedies.bringBack(
                 .master, name: master.name, address: master.host,
-                ifLost: "a master that lost its machine: tern join --replace ..."),
+                ifLost: "if its machine is lost: tern replace \(master.name)"),
             patience: master.isVoter ? nil : FindingName.masterLearner.patience)
     }
 

@@ -52,7 +52,8 @@ package struct Remedies: Hashable, Sendable {
 
     var addMaster: String {
         isDevelopment
-            ? "begin again with three: tern down --remove && tern up"
+            ? "after a recovery, start the other masters with empty stores; else begin again with three, which "
+                + "deletes all data: tern down --remove && tern up"
             : "tern init (on a master; it prints the command for another one)"
     }
 

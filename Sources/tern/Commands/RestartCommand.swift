@@ -23,6 +23,8 @@ struct RestartCommand: AsyncParsableCommand {
         let deadline = monotonicMilliseconds() + timeout.seconds * 1000
         let restartedAt = NodeReadiness.now
         guard kill(oldPid, SIGTERM) == 0 else { throw CommandFailure("\(process.host.name) cannot be stopped") }
+        // A frozen program would never act on the signal.
+        if process.isFrozen { try process.setFrozen(false) }
         var newPid: pid_t?
         while newPid == nil {
             guard monotonicMilliseconds() < deadline else {
