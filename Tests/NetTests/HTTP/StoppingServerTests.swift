@@ -107,9 +107,13 @@ private final class Load: Sendable {
         version: Int, seed: UInt64
     ) async throws {
         var servers = [try await Self.server(0), try await Self.server(0)]
+        // The probes share their threads with the load, and a late one would cut the connections of a healthy server.
+        var patient = BalancerConfiguration()
+        (patient.probeTimeout, patient.probeTimeoutMax) = (.seconds(10), .seconds(10))
+        (patient.connectTimeout, patient.connectTimeoutMax) = (.seconds(10), .seconds(10))
         let balancer = Balancer(
-            backends: servers.map { Backend(host: "127.0.0.1", port: $0.1) }, listenGroup: testGroup,
-            logger: Logger(label: "balancer") { _ in SwiftLogNoOpLogHandler() })
+            backends: servers.map { Backend(host: "127.0.0.1", port: $0.1) }, configuration: patient,
+            listenGroup: testGroup, logger: Logger(label: "balancer") { _ in SwiftLogNoOpLogHandler() })
         let load = Load(port: try await balancer.listen(host: "127.0.0.1", port: 0), version: version)
         try load.start(clients: Self.clients, seed: seed)
         var dice = Dice(state: seed)
