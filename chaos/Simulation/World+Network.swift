@@ -97,8 +97,10 @@ extension World {
             if let raft = hosts[position].life?.raft, raft.leadership.role == .candidate { message.term = raft.term }
         case (.countsEchoes, .heartbeatResponse(let round)):
             message.body = .heartbeatResponse(round: ReadRound.grantingPromise(round))
-        case (.readsBeforeApplied, .readIndexResponse(let context, _)):
-            message.body = .readIndexResponse(context: context, index: .zero)
+        case (.readsBeforeApplied, .readIndexResponse(let context, let index)):
+            // A lower index would prove another history, and stop the follower before its stale read.
+            let known = hosts[position].life?.raft.commitIndex ?? index
+            message.body = .readIndexResponse(context: context, index: min(index, known))
         case (.trustsOldCopies, .heartbeat(let commit, let round)):
             message.body = .heartbeat(commit: min(commit, hosts[position].lastIndex ?? commit), round: round)
         case (.trustsOldCopies, .commit(let commit)):
