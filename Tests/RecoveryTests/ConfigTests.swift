@@ -12,6 +12,18 @@ import Testing
         try SettingsFiles.attached(to: try MachineConfig(arguments: words(text))) { Array("content of \($0)".utf8) }
     }
 
+    @Test func `a change does not bring back a machine that was removed meanwhile`() throws {
+        var old = ClusterConfig()
+        try old.set(config("--a 1"), in: .init(.worker, "w1"))
+        try old.set(config("--b 1"), in: .init(.worker))
+        var (new, current) = (old, old)
+        try new.set(config("--c 1"), in: .init(.master))
+        new.unset(["b"], in: .init(.worker))
+        current.forget(machine: "w1")
+        current.applyChange(from: old, to: new)
+        #expect(try current.scopes == [.init(.master): config("--c 1")])
+    }
+
     @Test func `a machine's file wins over its scope, and that over its role`() throws {
         var cluster = ClusterConfig()
         try cluster.set(config("--a 1 --a 2 --b 1 --no-c --d -1"), in: .init(.worker))

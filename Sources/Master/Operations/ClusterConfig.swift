@@ -24,6 +24,8 @@ package struct ClusterConfig: Hashable, Sendable {
     }
 
     package static let key: String = "/tern/config/settings"
+    /// This member of `/tern/status` is true while the store has the key.
+    package static let statusField: String = "keepsFlags"
     /// The path at which a joining node gets its own flags.
     package static let nodePath: String = "/tern/config"
     /// Encrypted and encoded, so many bytes still fit into one value of the store.
@@ -85,6 +87,13 @@ package struct ClusterConfig: Hashable, Sendable {
     package mutating func unset(_ names: Set<String>, in scope: Scope) {
         scopes[scope]?.flags.removeAll { names.contains($0.name) }
         if scopes[scope]?.flags.isEmpty == true { scopes[scope] = nil }
+    }
+
+    /// Takes the scopes that differ between `old` and `new`, so that another command's change to other scopes stays.
+    package mutating func applyChange(from old: ClusterConfig, to new: ClusterConfig) {
+        for scope in Set(old.scopes.keys).union(new.scopes.keys) where old.scopes[scope] != new.scopes[scope] {
+            scopes[scope] = new.scopes[scope]
+        }
     }
 
     package mutating func forget(machine: String) { scopes = scopes.filter { $0.key.machine != machine.lowercased() } }

@@ -65,7 +65,10 @@ struct ConfigRollout {
             printError("\(error)")
             throw await goBack(touched, to: stored)
         }
-        if wanted != stored { try await store.write(wanted) }
+        try await store.update { current in
+            try await requireClaim()
+            current.applyChange(from: stored, to: wanted)
+        }
         await machines.connection.client.shutdown()
         printLine("The flags are stored and in force; \(steps.count) of the services had to restart.")
     }

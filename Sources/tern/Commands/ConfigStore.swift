@@ -9,6 +9,7 @@ import Operations
 struct ConfigStore {
     /// Names the `tern config` that has begun last. Only that one may go on.
     private static let writerKey: String = "/tern/config/writer"
+    private static let attemptsMax: Int = 5
 
     private let client: RESTClient
     private let store: OffsiteMaster
@@ -25,30 +26,47 @@ struct ConfigStore {
         client = connection.client
     }
 
-    func read() async throws -> ClusterConfig {
-        guard let stored = try await store.read(ClusterConfig.key).value else { return ClusterConfig() }
+    func read() async throws -> ClusterConfig { try await opened(try await store.read(ClusterConfig.key).value) }
+
+    private func opened(_ stored: JSON?) async throws -> ClusterConfig {
+        guard let stored else { return ClusterConfig() }
         guard let key = try await SettingsKey.find(through: client) else { throw SettingsKey.lost }
         return try ClusterConfig(stored, key)
     }
 
-    func write(_ config: ClusterConfig) async throws {
-        if config.scopes.isEmpty { return try await store.write(ClusterConfig.key, .none) }
-        try await store.write(
-            ClusterConfig.key, try config.sealed(with: try await SettingsKey.findOrCreate(through: client)))
+    /// Changes the stored flags, and begins again if another command has changed them meanwhile.
+    func update(_ change: (inout ClusterConfig) async throws -> Void) async throws {
+        for _ in 0..<Self.attemptsMax {
+            var seen: [String: JSON?] = [:]
+            for key in [Self.writerKey, ClusterConfig.key] {
+                seen.updateValue(try await store.read(key).value, forKey: key)
+            }
+            let old: ClusterConfig = try await opened(seen[ClusterConfig.key].flatMap { $0 })
+            var new: ClusterConfig = old
+            try await change(&new)
+            guard new != old else { return }
+            var value: JSON?
+            if !new.scopes.isEmpty { value = try new.sealed(with: try await SettingsKey.findOrCreate(through: client)) }
+            if try await store.write(ClusterConfig.key, value, ifUnchanged: seen) { return }
+        }
+        throw CommandFailure("other commands keep changing the stored flags: repeat this one")
     }
 
     /// Makes an earlier command stop before its next step. So an interrupted one leaves no lock behind.
     func claim() async throws {
         try await store.write(Self.writerKey, writer)
-        // A restart or a write that the earlier command has just sent shows by then.
+        // A restart that the earlier command has just sent shows by then.
         try await Task.sleep(for: .seconds(2))
     }
 
     func isClaimed() async throws -> Bool { try await store.read(Self.writerKey).value == writer }
 
-    /// For commands that every cluster uses. One that has no key for settings is not asked for more.
+    /// For commands that every cluster uses. The store of one that keeps no flags is not asked.
     static func ifUsed(_ connection: ClusterAccess.Connection, identity: String) async throws -> ConfigStore? {
-        guard try await SettingsKey.find(through: connection.client) != nil else { return nil }
+        // The read of the key also brings the master up to date.
+        let hasKey: Bool = try await SettingsKey.find(through: connection.client) != nil
+        let status: JSON = try await connection.fetchJSON("/tern/status", "its status")
+        guard hasKey || status[ClusterConfig.statusField] == true else { return nil }
         return try await ConfigStore(connection, identity: identity)
     }
 }

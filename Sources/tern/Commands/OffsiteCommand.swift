@@ -259,4 +259,28 @@ struct OffsiteMaster: ParsableArguments {
         if let value { request.field(2, bytes: value.serialized()) }
         _ = try await member().call(value == .none ? "KV/DeleteRange" : "KV/Put", request.bytes)
     }
+
+    /// Writes only while each key of `seen` has that value, or still has none. Returns whether it has written.
+    func write(_ key: String, _ value: JSON?, ifUnchanged seen: [String: JSON?]) async throws -> Bool {
+        // A TxnRequest has comparisons in field 1: of the value (target 3, field 7), or by default of the version.
+        var request: ProtobufWriter = ProtobufWriter()
+        for (seenKey, seenValue) in seen {
+            request.message(1) { comparison in
+                comparison.field(3, string: seenKey)
+                guard let seenValue else { return comparison.field(4, varint: 0) }
+                comparison.field(2, varint: 3)
+                comparison.field(7, bytes: seenValue.serialized())
+            }
+        }
+        // Its operations are in field 2, each with a put in 2 or a deletion in 3.
+        request.message(2) { operation in
+            operation.message(value == .none ? 3 : 2) { change in
+                change.field(1, string: key)
+                if let value { change.field(2, bytes: value.serialized()) }
+            }
+        }
+        var response: ProtobufReader = ProtobufReader(try await member().call("KV/Txn", request.bytes))
+        while try response.next() { if response.field == 2 { return try response.uint64() != 0 } }
+        return false
+    }
 }

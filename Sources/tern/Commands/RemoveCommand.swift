@@ -220,11 +220,8 @@ struct RemoveCommand: AsyncParsableCommand {
 
     /// Deletes the machine's own flags, and its Node.
     private func forget(_ node: JSON?, _ cluster: ClusterMachines) async throws {
-        if let store = try await ConfigStore.ifUsed(cluster.connection, identity: cluster.identity) {
-            let stored: ClusterConfig = try await store.read()
-            var config: ClusterConfig = stored
+        try await ConfigStore.ifUsed(cluster.connection, identity: cluster.identity)?.update { config in
             for machine in [name, node?.name ?? name] { config.forget(machine: machine) }
-            if config != stored { try await store.write(config) }
         }
         guard let node else { return }
         do {
