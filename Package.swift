@@ -172,7 +172,7 @@ let package = Package(
         module("Sources/API/CEL", uses: "API System"),
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
         module("Sources/API/Fencing", uses: "API System Logging"),
-        module("Sources/API/Health", uses: "API System"),
+        module("Sources/API/Health", uses: "API Fencing System"),
         module("Sources/API/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Net
@@ -231,7 +231,7 @@ let package = Package(
             uses: """
                 API APIClient APIServer Access Admission CDashboard Controllers KVCore KVEtcd KVReplica Kinds NetGRPC
                 NetHTTP NetPKI Objects Operations ProcessLog Protobuf Raft Scheduler System Tracing Crypto Logging
-                Health NIOCore NIOPosix
+                Health Recovery NIOCore NIOPosix
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
@@ -277,7 +277,7 @@ let package = Package(
             "chaos/ClusterSimulation",
             uses: """
                 API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost
-                Objects Pods Raft Scheduler System ArgumentParser Logging NIOCore
+                Master Objects Pods Raft Recovery Scheduler System ArgumentParser Logging NIOCore
                 """, replacing: virtualized),
         program(
             "chaos/chaos",

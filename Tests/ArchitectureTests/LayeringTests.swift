@@ -36,7 +36,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/API/CEL", ["API", "System"]),
         ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
         ("Sources/API/Fencing", ["API", "System"]),
-        ("Sources/API/Health", ["API", "System"]),
+        ("Sources/API/Health", ["API", "Fencing", "System"]),
         ("Sources/API/ProcessLog", ["API", "NetHTTP"]),
         ("Sources/API/PodStreams", ["API", "NetHTTP"]),
         ("Sources/Net/NetPKI", ["System", "CChain"]),

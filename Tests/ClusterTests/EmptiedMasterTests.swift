@@ -79,6 +79,16 @@ extension ClusterTests {
         try await cluster.eventually("the deployment is there") {
             try cluster.attempt("get", "deployment", "kept").status == 0
         }
-        try cluster.kubectl("delete", "deployment", "kept")
+        // From a master that has joined, whose record has none of the IDs by which the others ask.
+        try cluster.tern("kill", "m3")
+        try empty(["m1", "m2"])
+        try cluster.tern(
+            "host", "w1", "--", cluster.binary, "member", "recover", "--data-dir", "\(cluster.folder)/.tern/m3/store",
+            "--name", "m3", "--accept-data-loss")
+        for master in ["m3", "m1", "m2"] { try cluster.tern("start", master) }
+        try await cluster.eventually("the others join after a second recovery") { try self.hasThreeVoters() }
+        try await cluster.eventually("the deployment is deleted") {
+            try cluster.attempt("delete", "deployment", "kept").status == 0
+        }
     }
 }

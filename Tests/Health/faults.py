@@ -265,6 +265,13 @@ def dns_blocked(cluster: Cluster) -> Iterator[Fault]:
         yield Fault(["w2"], lambda: not cluster.resolves())
 
 
+@row(seconds=70)
+def kubelet_port_blocked(cluster: Cluster) -> Iterator[Fault]:
+    path = "/api/v1/nodes/w2/proxy/healthz"
+    with dropped(cluster, "w2", "tcp dport 10250"):
+        yield Fault(["w2"], lambda: cluster.ask("m1", path)[0] != 200, finding="kubelet-unreachable")
+
+
 @row()
 def forwarding_off(cluster: Cluster) -> Iterator[Fault]:
     cluster.on("w2", "echo 0 >/proc/sys/net/ipv4/ip_forward")

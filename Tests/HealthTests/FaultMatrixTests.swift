@@ -57,6 +57,13 @@ struct FaultMatrixTests {
         Fault("all workers dead", "no-node-ready cluster", "node-down w1", "node-down w2") { scene in
             for node in ["w1", "w2"] { scene.set("Ready", "Unknown", on: node) }
         },
+        Fault("rolled-back majority", "two-histories m3", seconds: 1) { scene in
+            scene.kill("m3")
+            scene.forked = ["m3"]
+        },
+        Fault("restore", "node-unreported w1") {
+            $0.nodes["w1"]?["metadata", "labels"] = ["tern.local/unreported": "true"]
+        },
         Fault("old answers", "evidence-old masters") { $0.mastersAge = .seconds(16) },
         Fault("old state", "evidence-old nodes") { $0.nodesAge = .seconds(16) }
     ]
@@ -65,7 +72,7 @@ struct FaultMatrixTests {
         .vital("unready", "its disk hangs", "master-not-ready m2"), .vital("isDiskLow", true, "master-disk-low m2"),
         .vital("quotaBytes", 1100, "store-nearly-full cluster"), .vital("refusesGrowth", true, "store-full cluster"),
         .vital("memoryRoomBytes", 1_000_000, "master-memory-low m2"),
-        .vital("damaged", ["m3"], "store-damaged cluster"),
+        .vital("damaged", ["m3"], "store-damaged cluster"), .vital("isCopy", true, "restored-copy cluster"),
         .vital("isUndecided", true, "store-undecided cluster"), .vital("isInSafeMode", true, "master-safe-mode m2"),
         .vital("authorityEnd", 1_705_000_000, "authority-expires cluster")
     ]
@@ -83,6 +90,7 @@ struct FaultMatrixTests {
         .trial(MasterTrial(.sharedAddress, target: "10.0.0.9", .failed("masked")), "cannot-take-address m2"),
         .trial(MasterTrial(.backup, .failed("no rclone")), "cannot-back-up m2"),
         .trial(MasterTrial(.link, target: "m3", .unknown), "master-trial-unknown m2", seconds: 31),
+        .trial(MasterTrial(.kubelet, target: "w1", .failed("silent")), "kubelet-unreachable w1", seconds: 21),
         .condition("Ready", "Unknown", "node-down", seconds: 1), .condition("Ready", "False", "node-not-ready"),
         .condition("DiskPressure", "True", "node-pressure"),
         .condition("MasterUnreachable", "True", "node-misses-master", seconds: 7),
@@ -107,6 +115,38 @@ struct FaultMatrixTests {
             #expect(finding.since == Scene.start + 21 && !finding.evidence.isEmpty && !finding.remedy.isEmpty)
         }
         #expect(observer.watch(Scene(), seconds: 1) == .ok)
+    }
+
+    @Test(arguments: [("m2.example", HealthLevel.atRisk), ("m9.example", .ok)])
+    func `a node misses only masters that are members`(host: String, level: HealthLevel) {
+        var (observer, scene) = (Observer(), Scene())
+        scene.set("MasterUnreachable", "True", on: "w1", message: "the master at \(host):6443: no answer")
+        #expect(observer.watch(scene, seconds: 30) == level)
+    }
+
+    @Test func `a command does not advise replacing a master that has another history`() {
+        var (observer, scene) = (Observer(), Scene())
+        scene.kill("m3")
+        let look = scene.evidence
+        scene.forked = ["m3"]
+        observer.watch(scene, seconds: 10)
+        #expect(Verdict(told: observer.verdict, seeing: look, now: Scene.start).labels == ["two-histories m3"])
+    }
+
+    @Test func `a master tries every kubelet in turn, and few in a round`() {
+        var kubelets = Dictionary(uniqueKeysWithValues: (0..<50).map { ("w\($0)", $0) })
+        var (rota, tried) = (KubeletRota(), Set<String>())
+        for second in 0..<400 {
+            let due = rota.due(among: kubelets, now: .seconds(second))
+            #expect(due.count <= 20 && due.isSuperset(of: rota.failedTrials.map(\.target)))
+            for name in due { rota.record(name, failure: "silent") }
+            tried.formUnion(due)
+        }
+        #expect(tried.count == 50)
+        kubelets = ["w0": 0]
+        #expect(rota.due(among: kubelets, now: .seconds(400)) == ["w0"])
+        rota.record("w0", failure: nil)
+        #expect(rota.failedTrials.isEmpty)
     }
 
     @Test func `the matrix has a fault for every name`() {

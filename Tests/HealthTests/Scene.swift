@@ -9,6 +9,7 @@ struct Scene {
     var statuses: [String: JSON] = [:]
     var masters: [String]
     var learners: Set<String> = []
+    var forked: Set<String> = []
     var nodes: [String: JSON] = [:]
     var mastersAge: Duration = .zero
     var nodesAge: Duration = .zero
@@ -74,9 +75,11 @@ struct Scene {
         var all = NodesEvidence(nodes.keys.sorted().compactMap { nodes[$0] })
         all.age = nodesAge
         let reports: [MasterEvidence] = masters.map { name in
-            MasterEvidence(
+            var master = MasterEvidence(
                 name: name, host: "\(name).example", isVoter: !learners.contains(name),
                 report: statuses[name].map { MasterReport(status: $0) }, port: port)
+            if forked.contains(name) { master.forkRemedy = "choose one history" }
+            return master
         }
         var evidence = HealthEvidence(masters: reports, nodes: all, remedies: Remedies(isDevelopment: false))
         evidence.mastersAge = mastersAge

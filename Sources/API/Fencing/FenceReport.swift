@@ -11,12 +11,15 @@ package enum FenceReport {
     /// Throws while a node that is not declared off may run a fenced pod that the cluster does not know.
     package static func requireAll(_ client: any ObjectClient) async throws(StatusError) {
         let options: ListOptions = ListOptions(labelSelector: "\(label)=true")
-        let awaited: [JSON] = try await client.list(.nodes, namespace: nil, options).items.filter { node in
-            let taints: [JSON] = node["spec", "taints"]?.elements ?? []
-            return node.labels[label] == "true" && !taints.contains { $0["key"]?.string == offTaint }
-        }
+        let awaited: [JSON] = try await client.list(.nodes, namespace: nil, options).items.filter(isAwaited)
         guard !awaited.isEmpty else { return }
         throw Status.failure("Fencing", advice(awaiting: awaited.map(\.name)), code: 409)
+    }
+
+    /// Whether the Node has neither reported nor been declared off.
+    package static func isAwaited(_ node: JSON) -> Bool {
+        let taints: [JSON] = node["spec", "taints"]?.elements ?? []
+        return node["metadata", "labels", label] == "true" && !taints.contains { $0["key"]?.string == offTaint }
     }
 
     package static func advice(awaiting nodes: [String]) -> String {

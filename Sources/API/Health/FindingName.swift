@@ -18,6 +18,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case masterMemoryLow = "master-memory-low"
     case masterCertificateExpires = "master-certificate-expires"
     case masterTrialUnknown = "master-trial-unknown"
+    case twoHistories = "two-histories"
     case linkDown = "link-down"
     case singleMaster = "single-master"
     case twoMasters = "two-masters"
@@ -27,6 +28,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case storeFull = "store-full"
     case storeDamaged = "store-damaged"
     case storeUndecided = "store-undecided"
+    case restoredCopy = "restored-copy"
 
     case addressUnheld = "address-unheld"
     case addressSplit = "address-split"
@@ -43,6 +45,8 @@ package enum FindingName: String, CaseIterable, Sendable {
     case nodeNotReady = "node-not-ready"
     case nodePressure = "node-pressure"
     case nodeMissesMaster = "node-misses-master"
+    case kubeletUnreachable = "kubelet-unreachable"
+    case nodeUnreported = "node-unreported"
     case podNetworkUnreachable = "pod-network-unreachable"
     case serviceUnreachable = "service-unreachable"
     case dnsUnreachable = "dns-unreachable"
@@ -61,15 +65,16 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
             .masterSafeMode,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
-            .linkDown, .cannotTakeAddress, .cannotBackUp:
+            .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp:
             .master
         case .loopStuck: .loop
-        case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided: .store
+        case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority
         case .noNodeReady, .nodeDown, .nodeNotReady, .nodePressure, .nodeMissesMaster, .podNetworkUnreachable,
-            .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown:
+            .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown,
+            .kubeletUnreachable, .nodeUnreported:
             .node
         }
     }
@@ -94,14 +99,14 @@ package enum FindingName: String, CaseIterable, Sendable {
 
     /// Nothing is broken: the cluster was set up this way, or gives no verdict yet. `tern doctor` shows such a finding
     /// as a note, which does not change its exit status.
-    package var isNote: Bool { [.singleMaster, .noBackups, .verdictMissing].contains(self) }
+    package var isNote: Bool { [.singleMaster, .noBackups, .restoredCopy, .verdictMissing].contains(self) }
 
     /// One look is enough for a command to report it. The others are common for a moment after a start, so a command
     /// takes them from a master, which knows how long they have lasted.
     var showsAtOneLook: Bool {
         switch self {
         case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
-            .cannotTakeAddress, .cannotBackUp:
+            .cannotTakeAddress, .cannotBackUp, .twoHistories:
             false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node
@@ -113,7 +118,8 @@ package enum FindingName: String, CaseIterable, Sendable {
         switch self {
         // These come from stored state or from a part that has already waited, and do not flicker.
         case .singleMaster, .noBackups, .backupFailed, .backupMissing, .backupPaused, .authorityExpires,
-            .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld:
+            .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld,
+            .twoHistories, .restoredCopy:
             .zero
         case .nodeNotReady, .nodePressure, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable,
             .nodeSetupDiffers, .cannotFence, .noNodeReady:
@@ -122,6 +128,8 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
         // A busy master answers late for a while, and one that starts opens its store before its API.
         case .masterAPISlow: .seconds(20)
+        // The port of a dead or restarting worker is closed while its Node is still ready.
+        case .kubeletUnreachable: .seconds(20)
         default: .seconds(6)
         }
     }

@@ -1,6 +1,7 @@
 // What is known about a cluster at one time: the input of `HealthRules`. Masters and commands gather it, each from
 // the same answers. It is only data.
 import API
+import Fencing
 
 package struct HealthEvidence: Sendable {
     /// Older evidence says nothing about the present.
@@ -34,6 +35,8 @@ package struct MasterEvidence: Sendable {
     package var report: MasterReport?
     /// Nil if it was not tried.
     package var port: Port?
+    /// What the master advises, if it has stopped because its leader has another history.
+    package var forkRemedy: String?
 
     package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?, port: Port? = nil) {
         (self.name, self.host, self.isVoter, self.report, self.port) = (name, host, isVoter, report, port)
@@ -79,10 +82,12 @@ package struct NodeEvidence: Sendable {
     package var pressures: [String]
     /// The trials that have not passed.
     package var trials: [NodeTrial: TrialOutcome] = [:]
+    /// Since a restore, all fenced pods wait for this node.
+    package var isUnreported: Bool
 
     package init(_ node: JSON) {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
-        name = node.name
+        (name, isUnreported) = (node.name, FenceReport.isAwaited(node))
         readiness = Self.readiness(conditions.first { $0["type"]?.string == "Ready" }, of: node)
         pressures = Self.pressureTypes.filter { type in
             conditions.contains { $0["type"]?.string == type && $0["status"]?.string == "True" }
@@ -92,7 +97,7 @@ package struct NodeEvidence: Sendable {
         }
     }
 
-    package var isWell: Bool { readiness == .ready && pressures.isEmpty && trials.isEmpty }
+    package var isWell: Bool { readiness == .ready && pressures.isEmpty && trials.isEmpty && !isUnreported }
 
     private static func readiness(_ condition: JSON?, of node: JSON) -> Readiness {
         guard let condition else { return .joining("it has not reported yet") }

@@ -48,6 +48,10 @@ extension HealthRules {
     }
 
     private func silence(of master: MasterEvidence) -> Symptom {
+        if let remedy = master.forkRemedy {
+            let text: String = "it has stopped, because it holds other writes than the running masters"
+            return Symptom(.twoHistories, master.name, text, remedy: remedy)
+        }
         if isHeard(master.name) { return silence(ofRunning: master) }
         return Symptom(
             .masterDown, master.name, "\(master.host) does not answer",
@@ -147,7 +151,7 @@ extension HealthRules {
 
     private func standby(_ master: MasterEvidence, _ trial: MasterTrial) -> Symptom? {
         switch (trial.kind, trial.outcome) {
-        case (_, .passed), (.link, .failed): return nil
+        case (_, .passed), (.link, .failed), (.kubelet, _): return nil
         case (_, .unknown):
             if trial.kind == .link, isSilent(trial.target) { return nil }
             let what: String = trial.target.isEmpty ? trial.kind.rawValue : "\(trial.kind.rawValue) \(trial.target)"
@@ -199,6 +203,12 @@ extension HealthRules {
                     remedy: isDisks ? remedies.freeDisk(of: lowDisks[0]) : Remedies.deleteObjects))
         } else if isLarge {
             found.append(Symptom(.storeNearlyFull, Self.cluster, fullness, remedy: Remedies.deleteObjects))
+        }
+        if all.contains(where: \.isCopy) {
+            found.append(
+                Symptom(
+                    .restoredCopy, Self.cluster, "it is a restored copy, which leaves its original's addresses alone",
+                    remedy: "only if the original is lost for good: tern restore --original-is-gone"))
         }
         let damaged: [String] = Set(all.flatMap(\.damaged)).sorted()
         if all.contains(where: \.isUndecided) {

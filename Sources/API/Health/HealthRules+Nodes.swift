@@ -1,5 +1,6 @@
 // The rules about nodes. Pods are their owners' matter, so no rule reads them. No I/O.
 import API
+import Fencing
 import System
 
 extension HealthRules {
@@ -12,12 +13,39 @@ extension HealthRules {
         guard nodes.age <= HealthEvidence.ageMax else { return hasLeader ? [old("nodes", nodes.age)] : [] }
         let unready: [Symptom] = nodes.troubled.compactMap { unreadiness(of: $0) }
         // The last results of a node that is not ready are old, or follow from that.
-        let found: [Symptom] = unready + nodes.troubled.filter { $0.readiness == .ready }.flatMap { faults(of: $0) }
+        var found: [Symptom] = unready + nodes.troubled.filter { $0.readiness == .ready }.flatMap { faults(of: $0) }
+        found += nodes.troubled.filter(\.isUnreported).map { unreported($0) }
+        found += unreachedKubelets.filter { symptom in !unready.contains { $0.subject == symptom.subject } }
         guard unready.count == nodes.count, let patience = unready.map(\.patience).min() else { return found }
         let none = Symptom(
             .noNodeReady, Self.cluster, "no node is ready, so no pod is started or repaired",
             remedy: unready[0].remedy, patience: max(patience, FindingName.noNodeReady.patience))
         return found + [none]
+    }
+
+    private func unreported(_ node: NodeEvidence) -> Symptom {
+        Symptom(
+            .nodeUnreported, node.name, "it has not reported what it runs since the restore, so no fenced pod starts",
+            remedy: "let its worker reach the masters; if the machine is certainly off: "
+                + "kubectl label node \(node.name) \(FenceReport.label)-")
+    }
+
+    /// A master that is cut off reaches no kubelet, and has a finding of its own.
+    private var unreachedKubelets: [Symptom] {
+        answers.filter { $0.report.hasLeader }.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
+            report.trials.compactMap { (trial: MasterTrial) -> Symptom? in
+                guard trial.kind == .kubelet, case .failed(let failure) = trial.outcome else { return nil }
+                return Symptom(
+                    .kubeletUnreachable, trial.target, "logs and exec fail through \(master.name): \(failure)",
+                    remedy: remedies.open("port 10250", of: trial.target, to: "the masters"))
+            }
+        }
+    }
+
+    /// A worker learns only after some seconds that a master was removed.
+    private func concernsMember(_ miss: Substring) -> Bool {
+        let start: String = NodeTrial.missedMaster
+        return !miss.contains(start) || evidence.masters.contains { miss.contains("\(start)\($0.host.bracketed):") }
     }
 
     private func restart(_ node: NodeEvidence) -> String {
@@ -71,7 +99,7 @@ extension HealthRules {
             let silent: Int = evidence.masters.count {
                 $0.isVoter && ($0.report == nil || missing($0.name).count >= max(1, answers.count - 1))
             }
-            guard failure.split(byte: ";").count > silent else { return nil }
+            guard failure.split(byte: ";").count(where: concernsMember) > silent else { return nil }
             return Symptom(
                 .nodeMissesMaster, name, failure, remedy: remedies.open("port 6443", of: name, to: "the masters"))
         case .podNetwork:

@@ -97,23 +97,24 @@ package struct HealthRules {
     /// is, which must not end a finding.
     private var backup: [Symptom] {
         let current = answers.first { $0.report.hasLeader && $0.report.vitals?.unready == nil }
-        guard let report = (current ?? answers.first)?.report else { return [] }
+        guard let (master, report) = current ?? answers.first else { return [] }
+        func offsite(_ words: String) -> String { remedies.offsite(words, on: master) }
         switch report.backup {
         case .current: return []
         case .notSetUp:
-            let remedy: String = "tern offsite enable REMOTE:PATH --rclone-config FILE --recipient KEY"
+            let remedy: String = offsite("enable REMOTE:PATH --rclone-config FILE --recipient KEY")
             return [
                 Symptom(.noBackups, Self.cluster, "none is set up, so no backup leaves the masters", remedy: remedy)
             ]
         case .failed(let failure):
-            let remedy: String = "mend that, then there: tern offsite run"
+            let remedy: String = "mend that, then there: " + offsite("run")
             return [Symptom(.backupFailed, Self.cluster, "it failed \(failure)", remedy: remedy)]
         case .missing(let since):
             let text: String = "none was made since \(Timestamp.text(since))"
-            return [Symptom(.backupMissing, Self.cluster, text, remedy: "tern offsite run")]
+            return [Symptom(.backupMissing, Self.cluster, text, remedy: offsite("run"))]
         case .paused:
             let text: String = "it pauses, because this cluster was restored"
-            return [Symptom(.backupPaused, Self.cluster, text, remedy: "tern offsite resume")]
+            return [Symptom(.backupPaused, Self.cluster, text, remedy: offsite("resume"))]
         }
     }
 

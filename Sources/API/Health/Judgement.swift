@@ -137,7 +137,10 @@ extension Verdict {
             told ?? (isSilent ? Verdict(findings: []) : .missing("no master gives its verdict", since: now))
         var since: [[String]: Double] = [:]
         for finding in told.findings { since[Self.fault(finding.name, finding.subject)] = finding.since }
-        let seen: [HealthFinding] = HealthRules(evidence, now: now).symptomsAtOneLook.map {
+        // To a command such a master only seems to be down, and that remedy would destroy its data.
+        let forked: [String] = told.findings.filter { $0.name == FindingName.twoHistories.rawValue }.map(\.subject)
+        let symptoms: [Symptom] = HealthRules(evidence, now: now).symptomsAtOneLook
+        let seen: [HealthFinding] = symptoms.filter { !$0.name.isSilence || !forked.contains($0.subject) }.map {
             $0.finding(since: since[Self.fault($0.name.rawValue, $0.subject)] ?? now)
         }
         let unseen: [HealthFinding] = told.findings.filter { finding in

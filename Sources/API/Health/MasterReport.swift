@@ -72,6 +72,8 @@ package struct MasterVitals: Hashable, Sendable {
     /// The names of the members whose state is wrong.
     package var damaged: [String] = []
     package var isUndecided: Bool = false
+    /// The cluster was restored beside its original, and has not taken its place.
+    package var isCopy: Bool = false
     /// How much more memory the master could get; nil if that is unknown.
     package var memoryRoomBytes: Int64?
     /// When the first CA expires, in seconds since 1970.
@@ -93,6 +95,7 @@ package struct MasterVitals: Hashable, Sendable {
         refusesGrowth = tree["refusesGrowth"]?.bool ?? false
         damaged = tree["damaged"]?.elements.compactMap(\.string) ?? []
         isUndecided = tree["isUndecided"]?.bool ?? false
+        isCopy = tree["isCopy"]?.bool ?? false
         memoryRoomBytes = tree["memoryRoomBytes"]?.int
         authorityEnd = tree["authorityEnd"]?.double
         unreached = tree["unreached"]?.elements.compactMap(\.string) ?? []
@@ -108,6 +111,7 @@ package struct MasterVitals: Hashable, Sendable {
         ]
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
+        if isCopy { tree["isCopy"] = true }
         if let unready { tree["unready"] = .string(unready) }
         if let memoryRoomBytes { tree["memoryRoomBytes"] = .int(memoryRoomBytes) }
         if let authorityEnd { tree["authorityEnd"] = .double(authorityEnd) }

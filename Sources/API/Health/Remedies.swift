@@ -1,4 +1,5 @@
 // The commands that end findings, where they differ between installed machines and the development cluster.
+import API
 
 package struct Remedies: Hashable, Sendable {
     package enum Program: String, Sendable { case master, worker }
@@ -55,6 +56,13 @@ package struct Remedies: Hashable, Sendable {
             ? "after a recovery, start the other masters with empty stores; else begin again with three, which "
                 + "deletes all data: tern down --remove && tern up"
             : "tern init (on a master; it prints the command for another one)"
+    }
+
+    /// `tern offsite` finds only an installed master by itself.
+    func offsite(_ words: String, on master: MasterEvidence) -> String {
+        guard isDevelopment else { return "tern offsite \(words)" }
+        return "tern host \(master.name) -- tern offsite \(words) --endpoint https://\(master.host.bracketed):2379 "
+            + "--pki-dir \"$PWD/.tern/pki\""
     }
 
     func freeDisk(of master: String) -> String {

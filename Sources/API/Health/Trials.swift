@@ -25,6 +25,9 @@ package enum NodeTrial: String, CaseIterable, Sendable {
     /// The guard of a worker that is configured to fence.
     case fencing = "FencingUnavailable"
 
+    /// In a failure of `masters`, these words stand before each address.
+    package static let missedMaster: String = "the master at "
+
     /// The outcome that a Node reports; nil if its worker does not run this trial. A stock kubelet or an earlier
     /// worker keeps the condition of a worker that it has replaced, but does not renew its heartbeat time.
     package func outcome(in node: JSON) -> TrialOutcome? {
@@ -49,6 +52,8 @@ package struct MasterTrial: Hashable, Sendable {
         case sharedAddress
         /// This master could make the offsite backup.
         case backup
+        /// This master reaches the kubelet of the node `target`. Only failures are listed.
+        case kubelet
     }
 
     package var kind: Kind

@@ -6,23 +6,30 @@ import Raft
 import System
 
 /// The marker file of such a member.
-enum ForkMark {
+package enum ForkMark {
     static let fileName: String = "forked"
 
+    package static func isPresent(in directory: String) -> Bool { Files.exists("\(directory)/\(fileName)") }
+
     static func throwIfPresent(_ configuration: ReplicaConfiguration) throws(ConfigurationError) {
-        guard Files.exists("\(configuration.dataDirectory)/\(fileName)") else { return }
-        throw ConfigurationError(explanation(configuration))
+        guard isPresent(in: configuration.dataDirectory) else { return }
+        throw ConfigurationError(explanation(name: configuration.name, directory: configuration.dataDirectory))
     }
 
     /// Tells the operator what has happened, and how to keep either history.
-    static func explanation(_ configuration: ReplicaConfiguration) -> String {
-        let (name, directory) = (configuration.name, configuration.dataDirectory)
-        return """
-            the cluster has two histories: \(name) and its leader hold different writes, because members were started \
-            from old copies of their disks. The data of \(name) are unchanged. To keep the history of \(name), stop \
-            all members and run here: tern member recover --data-dir \(directory) --name \(name). To keep the \
-            leader's, move \(directory) away and start \(name) again
-            """
+    package static func explanation(name: String, directory: String) -> String {
+        """
+        the cluster has two histories: \(name) and its leader hold different writes, because members were started \
+        from old copies of their disks. The data of \(name) are unchanged; \(remedy(name: name, directory: directory))
+        """
+    }
+
+    package static func remedy(name: String, directory: String) -> String {
+        """
+        to keep the history of \(name), stop all members and run on \(name): tern member recover --data-dir \
+        \(directory) --name \(name). To keep the leader's, run on \(name): mv -T \(directory) \(directory).forked, \
+        and start it if it has exited
+        """
     }
 }
 
@@ -37,6 +44,7 @@ extension ReplicaLoop {
             configuration.logger.error(
                 "cannot store that this member must not start again", metadata: ["error": "\(error)"])
         }
-        fatal("\(ForkMark.explanation(configuration)) (\(evidence))")
+        let explanation = ForkMark.explanation(name: configuration.name, directory: configuration.dataDirectory)
+        fatal("\(explanation) (\(evidence))")
     }
 }

@@ -36,7 +36,7 @@ extension Replica {
 
     /// Finds the member with this ID. Returns nil for a removed member, which only an operator may add again.
     private func earlierMember(_ peer: PeerID) async -> Member? {
-        let configured = configuration.initialPeers.first { $0.id == peer }?.member
+        let configured = (configuration.initialPeers + configuration.founders).first { $0.id == peer }?.member
         return await loop.call(orElse: nil) { loop in
             // `former` lists the IDs of the removed members.
             if loop.core.raft.configuration.former.contains(peer) { return nil }

@@ -57,6 +57,8 @@ package struct ReplicaConfiguration: Sendable {
     /// The members of a new cluster, this one included. Once the data directory has a log, the membership comes from
     /// there.
     package var initialPeers: [PeerAddress]
+    /// The peers of the flags, where `initialPeers` has later ones. After a recovery they ask to join by these IDs.
+    package var founders: [PeerAddress] = []
     /// The initial peer that is the witness, if any: it votes but stores no keys. It must be the same on every member,
     /// and is part of the cluster's ID.
     package var witness: PeerID?

@@ -67,6 +67,15 @@ package final class MasterNode: Sendable {
         _ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger, onJoinFailure: () -> Void = {}
     ) async throws -> MasterNode {
         let identity = try ClusterIdentity(directory: configuration.identityDirectory)
+        if let forked = ForkedMaster(configuration) {
+            let serving = try ServingCertificate(configuration, identity, logger)
+            let http = httpServer(configuration, serving, forked, group, logger)
+            logger.critical("\(forked.explanation)")
+            _ = try await http.start()
+            onJoinFailure()
+            try await forked.waitForChoice()
+            await http.stop(grace: .milliseconds(100))
+        }
         let joiner = ClusterJoiner(
             configuration: configuration, tls: try peerTLS(configuration, identity), group: group, logger: logger)
         if try joiner.isNeeded() {
@@ -297,7 +306,7 @@ package final class MasterNode: Sendable {
             result.joins = true
             // Prefer the recorded members, because other masters may have joined since the flags were written.
             let recorded = try ClusterRecord(directory)?.members ?? []
-            if !recorded.isEmpty { result.initialPeers = recorded }
+            if !recorded.isEmpty { (result.initialPeers, result.founders) = (recorded, configuration.peers) }
         }
         let founders = configuration.peers
         let writeRecord: @Sendable () -> Void = {

@@ -164,7 +164,8 @@ struct MasterService: HTTPService {
             status["apiAddress", "address"] = .string(address.description)
             status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
         }
-        status["trials"] = .array(trials.current.map(\.tree))
+        status["trials"] = .array((trials.current + health.kubeletTrials).map(\.tree))
+        if replica.view().get(Key(ClusterConfig.key)) != nil { status[ClusterConfig.statusField] = true }
         status[HistoryTask.statusField] = history.report
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(

@@ -174,7 +174,8 @@ struct DoctorCommand: AsyncParsableCommand {
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
         let cluster: ClusterReport = try await checkCluster(layout.pki, servers, at: .development)
-        return (hostFindings + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
+        let hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
+        return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
     }
 
     // MARK: - The cluster

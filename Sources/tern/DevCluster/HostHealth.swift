@@ -21,6 +21,22 @@ struct HostHealth {
             + layout.hosts.map(finding)
     }
 
+    /// A stopped master that is no member must not start with its store: two of them would serve their old cluster.
+    /// `cluster` has a line for each member, if any has answered.
+    func advising(_ findings: [Finding], beside cluster: [Finding]) -> [Finding] {
+        let former: [Host] = layout.masters.filter { host in !cluster.contains { $0.subject == "master \(host.name)" } }
+        guard former.count < layout.masters.count else { return findings }
+        return findings.map { (finding: Finding) -> Finding in
+            guard let host = former.first(where: { finding.subject == "host \($0.name)" }),
+                HostProcess(layout: layout, host: host).pid == nil, Files.exists("\(layout.data(host))/store")
+            else { return finding }
+            let store: String = ".tern/\(host.name)/store"
+            return Finding(
+                finding.subject, "it does not run, and is no member any more",
+                remedy: "mv -T --backup=numbered \(store) \(store).old && tern start \(host.name)")
+        }
+    }
+
     private func finding(_ host: Host) throws -> Finding {
         let subject = "host \(host.name)"
         let process = HostProcess(layout: layout, host: host)

@@ -66,18 +66,41 @@ struct MasterPeers: Sendable {
     /// Opens a bare connection to the API port of each of these masters.
     func ports(of names: Set<String>, timeout: TimeAmount) async -> [String: MasterEvidence.Port] {
         if names.isEmpty { return [:] }
+        var endpoints: [String: HTTPEndpoint] = [:]
+        for member in members where names.contains(member.name) {
+            endpoints[member.name] = HTTPEndpoint(host: member.host, port: port, isSecure: true)
+        }
+        return await ports(at: endpoints, timeout: timeout)
+    }
+
+    /// Opens a bare connection to each of these, and returns the results under the same names.
+    func ports(at endpoints: [String: HTTPEndpoint], timeout: TimeAmount) async -> [String: MasterEvidence.Port] {
+        if endpoints.isEmpty { return [:] }
         return await withTaskGroup(of: (String, MasterEvidence.Port).self) { tasks in
-            for member in members where names.contains(member.name) {
-                tasks.addTask { (member.name, await connect(to: member, timeout)) }
-            }
+            for (name, endpoint) in endpoints { tasks.addTask { (name, await connect(to: endpoint, timeout)) } }
             return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
     }
 
-    private func connect(to member: ReplicaMember, _ timeout: TimeAmount) async -> MasterEvidence.Port {
+    /// The advice of those among these masters that have stopped at another history.
+    func forkRemedies(of names: Set<String>, timeout: TimeAmount) async -> [String: String] {
+        if names.isEmpty { return [:] }
+        return await withTaskGroup(of: (String, HTTPClientResponse?).self) { tasks in
+            for member in members where names.contains(member.name) {
+                tasks.addTask { (member.name, await send(member, "GET", ForkedMaster.path, ByteBuffer(), timeout)) }
+            }
+            var remedies: [String: String] = [:]
+            for await case (let name, let response?) in tasks where response.status == 200 {
+                remedies[name] = String(buffer: response.body)
+            }
+            return remedies
+        }
+    }
+
+    private func connect(to endpoint: HTTPEndpoint, _ timeout: TimeAmount) async -> MasterEvidence.Port {
         do {
             let bootstrap = ClientBootstrap(group: group).connectTimeout(timeout)
-            try await bootstrap.connect(host: member.host, port: port).get().close(promise: nil)
+            try await bootstrap.connect(host: endpoint.host, port: endpoint.port).get().close(promise: nil)
             return .open
         } catch {
             let cause: any Error = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error

@@ -10,6 +10,7 @@ import NetHTTP
 import NetPKI
 import Objects
 import Raft
+import Recovery
 import Synchronization
 import System
 
@@ -26,6 +27,7 @@ final class HealthWatch: Sendable {
     private struct State {
         var judgement: Judgement?
         var unreached: [String] = []
+        var kubelets: KubeletRota = KubeletRota()
         var memoryRoomBytes: Int64?
         var accepted: (revision: Revision, findings: AcceptedFindings)?
         /// The last verdict that was shown, and what it was made from.
@@ -47,6 +49,7 @@ final class HealthWatch: Sendable {
     private let replica: Replica
     private let peers: MasterPeers
     private let remedies: Remedies
+    private let addressFilter: KubeletAddressFilter
     private let isInSafeMode: Bool
     private let authorityEnd: Double?
     private let logger: Logger
@@ -63,6 +66,7 @@ final class HealthWatch: Sendable {
         (self.replica, self.peers, self.logger) = (replica, peers, logger)
         quota = StoreQuota(chosenBytes: Int64(replica.configuration.stateBytesMax), memoryBytes: nil)
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
+        addressFilter = KubeletAddressFilter(configuration)
         isInSafeMode = configuration.isInSafeMode
         authorityEnd = try [identity.clusterCA, identity.storeCA, identity.frontProxyCA].map {
             Double(try ClientCertificate(pem: $0.ownPEM).notAfter)
@@ -101,6 +105,8 @@ final class HealthWatch: Sendable {
 
     var tree: JSON { verdict.tree }
 
+    var kubeletTrials: [MasterTrial] { state.withLock { $0.kubelets.failedTrials } }
+
     /// Read for each answer, so that accepting a finding has its effect at once.
     private var accepted: AcceptedFindings {
         guard let stored = replica.view().get(Self.acceptedKey) else { return AcceptedFindings() }
@@ -120,6 +126,7 @@ final class HealthWatch: Sendable {
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
         vitals.quotaBytes = Int64(replica.configuration.stateBytesMax)
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
+        vitals.isCopy = replica.view().get(Key(OriginalCluster.key)) != nil
         vitals.damaged = status.members.filter { status.stateTroubles.wrong.contains($0.id) }.map(\.name)
         vitals.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
         (vitals.unreached, vitals.memoryRoomBytes) = state.withLock { ($0.unreached, $0.memoryRoomBytes) }
@@ -158,9 +165,12 @@ final class HealthWatch: Sendable {
         let began: Duration = Self.now.steady
         let suspects: Set<String> = memory.silent
         async let tried: [String: MasterEvidence.Port] = peers.ports(of: suspects, timeout: Self.answerTimeMax)
+        async let asked: [String: String] = peers.forkRemedies(of: suspects, timeout: Self.answerTimeMax)
+        let kubelets: [String: HTTPEndpoint] = memory.nodes.kubelets
+        async let connected: Void = tryKubelets(among: kubelets)
         var answers: [String: JSON] = await peers.query(
             "/tern/status?\(Self.roundParameter)=1", timeout: Self.answerTimeMax)
-        let ports: [String: MasterEvidence.Port] = await tried
+        let (ports, forkRemedies, _) = await (tried, asked, connected)
         if Task.isCancelled { return .zero }
         // Another master may have taken over an address.
         answers = answers.filter { $0.value["name"]?.string == $0.key }
@@ -176,7 +186,7 @@ final class HealthWatch: Sendable {
         let now: HealthTime = Self.now
         if lag(status) == nil { memory.currentAt = now.steady }
         var evidence = HealthEvidence(
-            masters: members.map { Self.evidence(of: $0, answers[$0.name], ports[$0.name]) },
+            masters: members.map { Self.evidence(of: $0, answers[$0.name], ports[$0.name], forkRemedies[$0.name]) },
             nodes: memory.nodes.evidence(age: now.steady - memory.currentAt), remedies: remedies)
         evidence.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
         evidence.mastersAge = now.steady - began
@@ -201,13 +211,35 @@ final class HealthWatch: Sendable {
         logger.notice("the store's quota follows the smallest master", metadata: ["bytes": "\(quota.bytes)"])
     }
 
+    private func tryKubelets(among kubelets: [String: HTTPEndpoint]) async {
+        var due: [String: HTTPEndpoint] = [:]
+        for name in state.withLock({ $0.kubelets.due(among: kubelets, now: Self.now.steady) }) {
+            due[name] = kubelets[name]
+        }
+        let permitted: [String: HTTPEndpoint] = due.filter { !addressFilter.isForeign($0.value.host, $0.value.port) }
+        let ports: [String: MasterEvidence.Port] = await peers.ports(at: permitted, timeout: MasterPeers.timeout)
+        for (name, kubelet) in due {
+            let address: String = "\(kubelet.host.bracketed):\(kubelet.port)"
+            let failure: String? =
+                switch ports[name] {
+                case .open: nil
+                case .closed: "\(address) refuses connections"
+                case .unreachable: "\(address) does not answer"
+                case nil: "\(address) belongs to the masters, Services or pods"
+                }
+            state.withLock { $0.kubelets.record(name, failure: failure) }
+        }
+    }
+
     /// A member that was added and has not started yet has no name.
     private static func evidence(
-        of member: ReplicaMember, _ answer: JSON?, _ port: MasterEvidence.Port?
+        of member: ReplicaMember, _ answer: JSON?, _ port: MasterEvidence.Port?, _ forkRemedy: String?
     ) -> MasterEvidence {
-        MasterEvidence(
+        var evidence = MasterEvidence(
             name: member.name.isEmpty ? member.host : member.name, host: member.host, isVoter: member.role == .voter,
             report: answer.map { MasterReport(status: $0) }, port: port)
+        evidence.forkRemedy = forkRemedy
+        return evidence
     }
 
     /// Logs the findings that began and ended. Without a verdict, nothing is known to have done either.

@@ -1,8 +1,9 @@
 // The conditions of all Nodes, from a master's own copy of the state. Each update parses only the Nodes that have
-// changed since the last one, and keeps only the keys of those that are well.
+// changed since the last one, and keeps only the keys and addresses of those that are well.
 import API
 import Health
 import KVCore
+import NetHTTP
 import Objects
 
 struct NodeConditions: Sendable {
@@ -12,6 +13,8 @@ struct NodeConditions: Sendable {
     private var revision: Revision = .zero
     private var keys: Set<Key> = []
     private var troubled: [Key: NodeEvidence] = [:]
+    /// Where Tern's ready workers listen, by name. Other nodes may be simulated, and stock kubelets would log each trial.
+    private(set) var kubelets: [String: HTTPEndpoint] = [:]
 
     mutating func update(from view: KVView) {
         guard view.revision != revision else { return }
@@ -27,6 +30,7 @@ struct NodeConditions: Sendable {
             return true
         }
         (keys, troubled) = (remaining, troubled.filter { remaining.contains($0.key) })
+        kubelets = kubelets.filter { remaining.contains(Key(Self.prefix + $0.key)) }
     }
 
     /// A Node that cannot be read counts as one that has not reported.
@@ -37,6 +41,16 @@ struct NodeConditions: Sendable {
         let node = NodeEvidence(tree ?? ["metadata": ["name": .string(name)]])
         keys.insert(stored.key)
         troubled[stored.key] = node.isWell ? nil : node
+        kubelets[name] = node.readiness == .ready ? tree.flatMap(Self.kubelet(of:)) : nil
+    }
+
+    private static func kubelet(of node: JSON) -> HTTPEndpoint? {
+        let addresses: [JSON] = node["status", "addresses"]?.elements ?? []
+        guard NodeTrial.masters.outcome(in: node) != nil,
+            let host = addresses.first(where: { $0["type"] == "InternalIP" })?["address"]?.string,
+            let port = node["status", "daemonEndpoints", "kubeletEndpoint", "Port"]?.int, (1...65535).contains(port)
+        else { return nil }
+        return HTTPEndpoint(host: host, port: Int(port), isSecure: true)
     }
 
     func evidence(age: Duration) -> NodesEvidence {

@@ -31,16 +31,16 @@ package final class HeartbeatRelay: Sendable {
     /// All attempts of a batch end within a worker's 2 s. On a slow link, the first one may use all that time.
     private static let deliveryTimeMax: TimeAmount = .milliseconds(1800)
 
-    private let loop: UrgentLoop
+    private let loop: UrgentLoop?
     private let hear: @Sendable ([String]) -> Outcome
     private let forward: @Sendable ([String], TimeAmount) async -> Outcome
     private let failures: SeriesCounter
     private let state: Mutex<State> = Mutex(State())
 
     /// `hear` gives heartbeats to this master, and returns `unknown` unless it leads. `forward` sends them to the
-    /// leader, and must return within the given time.
+    /// leader, and must return within the given time. Without a `loop`, the relay runs as other tasks do.
     package init(
-        on loop: UrgentLoop, _ metrics: MetricsRegistry, hear: @escaping @Sendable ([String]) -> Outcome,
+        on loop: UrgentLoop?, _ metrics: MetricsRegistry, hear: @escaping @Sendable ([String]) -> Outcome,
         forward: @escaping @Sendable ([String], TimeAmount) async -> Outcome
     ) {
         let family: MetricFamily = metrics.counter(
@@ -94,6 +94,9 @@ package final class HeartbeatRelay: Sendable {
 
     /// Only cancellation ends the pause early, and nothing cancels these tasks.
     private func pause() async {
-        do { try await loop.pause(for: Self.batchInterval) } catch { return }
+        do {
+            guard let loop else { return try await Task.sleep(for: .nanoseconds(Self.batchInterval.nanoseconds)) }
+            try await loop.pause(for: Self.batchInterval)
+        } catch { return }
     }
 }

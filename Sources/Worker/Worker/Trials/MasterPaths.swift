@@ -47,7 +47,7 @@ struct MasterPaths: Sendable {
             try await bootstrap.connect(host: master.host, port: master.port).get().close(promise: nil)
             return nil
         } catch {
-            return TrialMiss("the master at \(master): \(Self.cause(error))")
+            return TrialMiss("\(NodeTrial.missedMaster)\(master): \(Self.cause(error))")
         }
     }
 

@@ -1,0 +1,37 @@
+// A master that has met a leader with another history keeps its store closed, and only says so on its API port. So the
+// verdict of the other masters gives the reason, instead of advising a replacement that would destroy the data.
+import KVReplica
+import NIOCore
+import NetHTTP
+
+struct ForkedMaster: HTTPService {
+    /// The body of the answer to this path is the remedy.
+    static let path: String = "/tern/forked"
+
+    private let name: String
+    private let directory: String
+
+    /// Nil unless the store has the mark.
+    init?(_ configuration: MasterConfiguration) {
+        (name, directory) = (configuration.name, configuration.storeDirectory)
+        guard ForkMark.isPresent(in: directory) else { return nil }
+    }
+
+    var explanation: String { ForkMark.explanation(name: name, directory: directory) }
+
+    func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
+        guard request.path == Self.path else { return WaitingService.respond(to: request, response, explanation) }
+        response.send(
+            status: 200, headers: [("content-type", "text/plain; charset=utf-8")],
+            body: ByteBuffer(string: ForkMark.remedy(name: name, directory: directory)))
+    }
+
+    /// Returns once the operator has moved the store away or replaced it.
+    func waitForChoice() async throws {
+        repeat {
+            while ForkMark.isPresent(in: directory) { try await Task.sleep(for: .seconds(1)) }
+            // A command that replaces the store leaves none for a moment.
+            try await Task.sleep(for: .seconds(2))
+        } while ForkMark.isPresent(in: directory)
+    }
+}
