@@ -7,6 +7,7 @@ import KVReplica
 import Logging
 import NIOCore
 import Raft
+import System
 
 struct ClusterJoiner: Sendable {
     static let retryInterval: Duration = .seconds(1)
@@ -30,6 +31,8 @@ struct ClusterJoiner: Sendable {
     /// Tries to join until a member accepts this master and the store has its member ID. After each failed round,
     /// `reportFailure` receives an explanation.
     func join(_ reportFailure: (String) -> Void) async throws {
+        // The operator may have moved the directory away while this master waited.
+        try Files.makeDirectory(storeDirectory, mode: 0o700)
         while true {
             var reasons: [String] = []
             for peer in try otherMembers() {
