@@ -29,6 +29,8 @@ final class PeerLink: @unchecked Sendable {
     private var isClosed = false
     /// Whether messages were written since the last flush.
     private var needsFlush = false
+    /// A message does as well as a keep-alive.
+    private var hasWrittenInTick: Bool = false
     /// Whether the peer was connected earlier and has not been reported as gone since.
     private var wasConnected = false
     private var backoffMilliseconds = PeerLink.backoffMillisecondsMin
@@ -176,7 +178,7 @@ final class PeerLink: @unchecked Sendable {
             return false
         }
         writeFrame(message.encode(), channel)
-        needsFlush = true
+        (needsFlush, hasWrittenInTick) = (true, true)
         return true
     }
 
@@ -206,7 +208,7 @@ final class PeerLink: @unchecked Sendable {
         logContact(isOpen: isOpen)
         if mustRedial {
             channel?.close(promise: nil)
-        } else if let channel, channel.isWritable, !configuration.cut.isActive {
+        } else if !exchange(&hasWrittenInTick, with: false), let channel, channel.isWritable, !configuration.cut.isActive {
             writeFrame(PeerProtocol.keepAlive, channel)
             channel.flush()
         }
