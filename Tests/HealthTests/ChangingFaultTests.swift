@@ -128,10 +128,12 @@ struct ChangingFaultTests {
         #expect(observer.verdict.labels == ["master-down m2"])
     }
 
-    @Test mutating func `a command blames a firewall only if a master misses that port too`() {
+    @Test mutating func `a command blames a firewall only once a master has found that`() {
         (scene.statuses["m2"], scene.port) = (nil, nil)
-        #expect(Verdict(told: observer.verdict, seeing: scene.evidence, now: 0).labels == ["master-api-slow m2"])
+        #expect(Verdict(told: observer.verdict, seeing: scene.evidence, now: 0).labels == ["master-down m2"])
         scene.setVital("unreached", ["m2"], on: "m1")
+        #expect(Verdict(told: observer.verdict, seeing: scene.evidence, now: 0).labels == ["master-down m2"])
+        observer.watch(scene, seconds: 7)
         #expect(Verdict(told: observer.verdict, seeing: scene.evidence, now: 0).labels == ["master-api-blocked m2"])
     }
 }

@@ -89,7 +89,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     }
 
     /// One of the reasons why a master does not answer.
-    var isSilence: Bool { [.masterDown, .masterAPIBlocked, .masterAPISlow].contains(self) }
+    var isSilence: Bool { [.masterDown, .masterAPIBlocked, .masterAPISlow, .twoHistories].contains(self) }
 
     /// The cluster refuses writes.
     package var stopsWrites: Bool { [.noMajority, .storeFull, .storeUndecided].contains(self) }

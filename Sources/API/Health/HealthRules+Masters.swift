@@ -52,7 +52,8 @@ extension HealthRules {
             let text: String = "it has stopped, because it holds other writes than the running masters"
             return Symptom(.twoHistories, master.name, text, remedy: remedy)
         }
-        if isHeard(master.name) { return silence(ofRunning: master) }
+        // A master that has just died or started is heard too, which only time tells from a blocked or slow one.
+        if isHeard(master.name), !isOneLook { return silence(ofRunning: master) }
         return Symptom(
             .masterDown, master.name, "\(master.host) does not answer",
             remedy: remedies.bringBack(

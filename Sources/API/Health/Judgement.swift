@@ -137,10 +137,10 @@ extension Verdict {
             told ?? (isSilent ? Verdict(findings: []) : .missing("no master gives its verdict", since: now))
         var since: [[String]: Double] = [:]
         for finding in told.findings { since[Self.fault(finding.name, finding.subject)] = finding.since }
-        // To a command such a master only seems to be down, and that remedy would destroy its data.
-        let forked: [String] = told.findings.filter { $0.name == FindingName.twoHistories.rawValue }.map(\.subject)
+        // To a command every silent master seems to be down. The others may know a better reason.
+        let explained: [String] = told.findings.filter { FindingName(rawValue: $0.name)?.isSilence == true }.map(\.subject)
         let symptoms: [Symptom] = HealthRules(evidence, now: now).symptomsAtOneLook
-        let seen: [HealthFinding] = symptoms.filter { !$0.name.isSilence || !forked.contains($0.subject) }.map {
+        let seen: [HealthFinding] = symptoms.filter { !$0.name.isSilence || !explained.contains($0.subject) }.map {
             $0.finding(since: since[Self.fault($0.name.rawValue, $0.subject)] ?? now)
         }
         let unseen: [HealthFinding] = told.findings.filter { finding in

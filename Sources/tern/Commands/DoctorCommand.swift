@@ -174,7 +174,10 @@ struct DoctorCommand: AsyncParsableCommand {
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
         let cluster: ClusterReport = try await checkCluster(layout.pki, servers, at: .development)
-        let hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
+        var hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
+        for index in hosts.indices where hosts[index].trouble != nil {
+            hosts[index].health = cluster.findings.compactMap(\.health).first { "host \($0.subject)" == hosts[index].subject }
+        }
         return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
     }
 
