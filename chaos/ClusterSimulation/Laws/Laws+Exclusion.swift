@@ -20,6 +20,10 @@ extension Laws {
         guard !abandoned.contains(pod.uid) else { return }
         let volumes = worker.runtime.mounts[pod.uid] ?? []
         for other in workers {
+            // A restore can bring back a pod from before it had a node.
+            if other !== worker, other.fencedPods.contains(pod.uid) {
+                broken(.oneOrdinal, about: pod.name, "\(pod.name) runs on both \(worker.name) and \(other.name)")
+            }
             for rival in other.runtime.running.map(\.pod) where rival.uid != pod.uid && !abandoned.contains(rival.uid) {
                 if rival.name == pod.name, !forced.contains(rival.uid), !forced.contains(pod.uid) {
                     broken(

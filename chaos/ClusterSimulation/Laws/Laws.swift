@@ -11,6 +11,7 @@ enum Law: String, CaseIterable, Sendable {
     case oneWriter = "no volume has writers on two nodes"
     case keepsRunning = "no fenced pod stops because masters fail"
     case moves = "a fenced pod leaves a lost node within 40 seconds"
+    case staysReady = "no node that is well is taken for lost"
     case oneAddress = "no address is given twice"
     case ownership = "nothing is deleted that has an owner or a finalizer"
     case foreignCondition = "no kubelet removes a condition that another part gave to a pod"

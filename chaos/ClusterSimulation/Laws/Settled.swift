@@ -1,5 +1,6 @@
 // Compares what the objects ask for with what is there. A calm cluster must close every gap.
 import API
+import Pods
 
 struct Settled {
     typealias Gap = (subject: String, text: String)
@@ -27,7 +28,9 @@ struct Settled {
         if let taint = node["spec", "taints"]?.elements.first(where: { $0["key"] != "dedicated" }) {
             return "has the taint \(taint.text)"
         }
-        let stray = worker.runtime.running.first { truth.object(uid: $0.pod.uid)?.isActive != true }
+        let stray = worker.runtime.running.first {
+            truth.object(uid: $0.pod.uid).map { $0.isActive && $0.nodeName == worker.name } != true
+        }
         return stray.map { "runs a container of \($0.pod.name), which has ended or is gone" }
     }
 
@@ -85,6 +88,9 @@ struct Settled {
         }
         guard worker.runtime.running.contains(where: { $0.pod.uid == pod.uid }), pod.image != .work else {
             return "does not run, or does not end: \(pod["status", "containerStatuses"]?.text ?? "")"
+        }
+        if let address = pod["status", "podIP"]?.string, worker.runtime.seen[pod.uid]?.ips != [address] {
+            return "does not have the address \(address) of its status"
         }
         return pod.isReady == (pod.image == .server) ? nil : "runs, and its condition Ready is \(pod.isReady)"
     }

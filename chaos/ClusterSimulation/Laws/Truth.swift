@@ -40,12 +40,24 @@ final class Truth: @unchecked Sendable {
 
     /// nil: no law looks at this object.
     func take(_ event: KVEvent, by writer: Writer) -> Write? {
-        let record = event.current
+        take(event.current, exists: event.kind == .put, by: writer)
+    }
+
+    /// Takes the objects of a restored store in place of all others.
+    func replace(with view: KVView) {
+        (objects, byUID) = ([:], [:])
+        view.forEach(.all) { (record: KeyValue) -> Bool in
+            _ = take(record, exists: true, by: Writer.current)
+            return true
+        }
+    }
+
+    private func take(_ record: KeyValue, exists: Bool, by writer: Writer) -> Write? {
         guard let (prefix, schema) = prefixes.first(where: { record.key.bytes.starts(with: $0.bytes) }) else {
             return nil
         }
         let name = String(decoding: record.key.bytes.dropFirst(prefix.count), as: UTF8.self)
-        let new = event.kind == .put ? StoredObject(record.value, revision: record.modRevision)?.tree(schema) : nil
+        let new = exists ? StoredObject(record.value, revision: record.modRevision)?.tree(schema) : nil
         let old = get(schema.resource, name)
         objects[schema.resource, default: [:]][name] = new
         if let uid = (new ?? old)?.uid { byUID[uid] = new }

@@ -32,6 +32,8 @@ final class Worker: @unchecked Sendable {
     }
 
     var name: String { machine.name }
+    /// The UIDs of the fenced pods that run.
+    var fencedPods: [String] { runtime.running.map(\.pod).filter { FenceTerms.applies(to: $0) }.map(\.uid) }
 
     /// Starts the kubelet, once each `stop` has had its `start`. `launch` returns the function that kills it.
     func start(_ launch: () -> () -> Void) {

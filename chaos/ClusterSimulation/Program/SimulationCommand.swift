@@ -18,6 +18,10 @@ struct SimulationCommand: ParsableCommand {
     var mistake: Mistake?
     @Flag(help: "Let the workers fence, and play long faults against a StatefulSet that opts in.")
     var fencing: Bool = false
+    @Flag(help: "Also make backups, and restore any of them while the workers run on.")
+    var restores: Bool = false
+    @Flag(help: "Let the kubelets renew their Leases instead of sending heartbeats.")
+    var leases: Bool = false
 
     @Option(help: "Tell the story of the run even if no law is broken, with this many lines of writes.")
     var story: Int?
@@ -45,13 +49,13 @@ struct SimulationCommand: ParsableCommand {
         }
         try Self.fixHashing()
         Timeline.install()
-        let fences: Bool = fencing || mistake?.needsFencing == true
-        let world = try World(fences: fences)
+        let setup: Setup = Setup(fences: fencing, restores: restores, renewsLeases: leases, for: mistake)
+        let world = try World(setup)
         world.boot()
         let search = Search(world: world, width: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
         let kept = steps.map { Set($0.split(separator: ",").compactMap { Int($0) }) }
         let trials = (seed..<seed + count).lazy.map { [rounds, mistake, story] in
-            Trial(seed: $0, rounds: rounds, mistake: mistake, fences: fences, kept: kept, storyLines: story)
+            Trial(seed: $0, rounds: rounds, mistake: mistake, setup: setup, kept: kept, storyLines: story)
         }
         var (simulated, broken): (Milliseconds, [(trial: Trial, law: Law)]) = (0, [])
         try search.run(trials) { trial, verdict in
@@ -81,7 +85,10 @@ struct SimulationCommand: ParsableCommand {
         let length = steps.count == 1 ? "1 step" : "\(steps.count) steps"
         say("\nThe shortest run found has \(length):\n\n\(story)\n\nBroken: \(verdict.text)")
         let planted = mistake.map { " --mistake \($0.rawValue)" } ?? ""
-        let longer = (rounds > 1 ? " --rounds \(rounds)" : "") + (fencing ? " --fencing" : "")
+        let flags: [(Bool, String)] = [
+            (rounds > 1, "rounds \(rounds)"), (fencing, "fencing"), (restores, "restores"), (leases, "leases")
+        ]
+        let longer: String = flags.filter(\.0).map { " --\($0.1)" }.joined()
         let kept = steps.isEmpty ? "''" : steps.joined(separator: ",")
         say("Replay: tern-sim --seed \(trial.seed)\(longer)\(planted) --steps \(kept) --story 200")
     }

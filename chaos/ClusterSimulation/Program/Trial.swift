@@ -9,13 +9,13 @@ struct Trial {
     var seed: UInt64
     var rounds: Int
     var mistake: Mistake?
-    var fences: Bool
+    var setup: Setup
     /// The numbers of the steps to play; nil: all.
     var kept: Set<Int>?
     /// The number of lines that the story has besides the steps; nil: no story.
     var storyLines: Int?
 
-    var script: Script { Script(seed: seed, rounds: rounds, kept: kept, fences: fences) }
+    var script: Script { Script(seed: seed, rounds: rounds, kept: kept, setup: setup) }
 
     /// The result of a trial.
     struct Verdict {

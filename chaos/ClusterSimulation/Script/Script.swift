@@ -17,17 +17,21 @@ struct Script {
     private(set) var steps: [Step] = []
 
     /// `kept`: the numbers of the steps that remain; nil: all.
-    init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil, fences: Bool = false) {
+    init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil, setup: Setup) {
         (self.seed, self.rounds) = (seed, rounds)
         var (chance, sceneChance) = (Chance(seed), Chance(~seed))
         for round in 0..<rounds {
-            if fences {
+            if setup.fences {
                 steps += Self.fencingRound(round, &chance)
                 continue
             }
             let plot = Scene(seed: seed, round: round)?.plot(round: round, &sceneChance)
             let random = Self.round(round, without: plot?.app, &chance)
             steps += (random + (plot?.steps ?? [])).sorted { $0.time < $1.time }
+        }
+        if setup.restores {
+            steps += (0..<rounds).flatMap { Self.restores($0, within: setup.fences ? 120_000 : 60_000, &chance) }
+            steps.sort { ($0.round, $0.time) < ($1.round, $1.time) }
         }
         for i in steps.indices { steps[i].number = i }
         if let kept { steps.removeAll { !kept.contains($0.number) } }
@@ -80,6 +84,18 @@ struct Script {
                     content: .fault(fault, lasts: lasts)))
         }
         return steps.sorted { $0.time < $1.time }
+    }
+
+    private static func restores(_ round: Int, within time: Milliseconds, _ chance: inout Chance) -> [Step] {
+        (0..<chance.number(1...2)).flatMap { _ -> [Step] in
+            let saved: Milliseconds = chance.number(0...chance.pick([3000, time / 4, time / 2]))
+            let restore: Fault = .restore(backup: chance.index(below: 60))
+            let content: Step.Content = .fault(restore, lasts: chance.number(300...lagMax))
+            return [
+                Step(round: round, time: saved, content: .backup),
+                Step(round: round, time: chance.number(saved...time), content: content)
+            ]
+        }
     }
 
     private static func node(_ chance: inout Chance) -> Int { chance.index(below: nodeCount) }

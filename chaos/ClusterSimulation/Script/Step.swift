@@ -81,6 +81,8 @@ enum Fault: Sendable {
     case webhookHangs
     /// Requests and answers of kubelets, users and the volume driver are lost or late.
     case lossyNetwork
+    /// All masters stop, and start again from a backup. `backup` counts among those that were made.
+    case restore(backup: Int)
 
     /// Whether the control plane may be late or unable to act while the fault lasts.
     var disturbsMasters: Bool {
@@ -94,6 +96,7 @@ enum Fault: Sendable {
 struct Step: Sendable {
     enum Content: Sendable {
         case action(Action)
+        case backup
         case fault(Fault, lasts: Milliseconds)
     }
 
@@ -109,6 +112,7 @@ struct Step: Sendable {
     var text: String {
         switch content {
         case .action(let action): action.text
+        case .backup: "a backup is made"
         case .fault(.election, _): Fault.election.text
         case .fault(.runtimeForgets(let node), _): Fault.runtimeForgets(node: node).text
         case .fault(let fault, let lasts): "\(fault.text), for \(secondsText(lasts))"
@@ -151,6 +155,7 @@ extension Fault {
         case .stall(let role): "\(role.rawValue): the disk hangs"
         case .holdCommits(let writes): "the disks of a majority hang after \(writes) further writes of the loops"
         case .holdWrite(let write): "the disks of a majority hang when a loop \(write.rawValue)"
+        case .restore: "all masters stop, and a backup is restored"
         case .election: "leadership moves"
         case .lag(let role, let resource): "\(role.rawValue): the watch of \(resource.resource) lags"
         case .masterClock(let role, let ahead): "\(role.rawValue): the clock is off by \(secondsText(ahead))"

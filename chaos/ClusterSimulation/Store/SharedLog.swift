@@ -29,7 +29,7 @@ final class SharedLog: @unchecked Sendable {
     private(set) var term = Term(1)
     /// The disks of the majority hang: proposals wait in order, and reads go on.
     var isHeld = false { didSet { flush() } }
-    private var state = StateMachine()
+    private(set) var state = StateMachine()
     private var commits: [Commit] = []
     private var waiting: [Proposal] = []
     private var isElecting = false
@@ -83,6 +83,21 @@ final class SharedLog: @unchecked Sendable {
     private func compact() {
         commits.removeFirst(Self.revisionsKept)
         _ = apply(.compact(oldest))
+    }
+
+    /// Begins a new generation with these records. All members must have stopped.
+    func restore(_ records: OrderedTree, of backup: StateMachine, at revision: Revision) {
+        var counters: StateCounters = backup.counters
+        (counters.revision, counters.compactRevision) = (revision, revision)
+        var lasting: OrderedTree = records
+        // Only Events have leases, and nothing would end them in the new store.
+        records.forEach(.all) { record in
+            if record.lease != .none { _ = lasting.remove(record.key) }
+            return true
+        }
+        state = StateMachine(counters: counters, records: lasting, leases: [], sessions: [], members: [], history: [])
+        _ = apply(.openSession)
+        (commits, waiting) = ([Commit(view: state.view, events: [])], [])
     }
 
     // MARK: elections

@@ -14,6 +14,7 @@ final class KubeletProcess: @unchecked Sendable {
     private let worker: Worker
     private let world: World
     private let client: Link
+    private let route: NetworkRoute
     private let boot: Int
     private var pods: NodePods
     private var tasks: [Task<Void, Never>] = []
@@ -28,7 +29,7 @@ final class KubeletProcess: @unchecked Sendable {
         (room.allocatable.memoryBytes, room.allocatable.storageBytes) = (1 << 33, 1 << 36)
         pods = NodePods(hostIPs: worker.configuration.nodeIPs, room: room)
         let user = UserInfo(name: "system:node:\(worker.name)", groups: ["system:nodes", "system:authenticated"])
-        let route = NetworkRoute(world, user: user)
+        route = NetworkRoute(world, user: user)
         client = Link(world: world, writer: Writer(role: .kubelet, machine: worker.name), route: route)
         route.isConnected = { [weak self] in self?.isAlive == true && worker.cuts == 0 }
     }
@@ -51,8 +52,9 @@ final class KubeletProcess: @unchecked Sendable {
             !worker.fences
             ? nil : FenceAgent(node: worker.name, logger: logger) { if self.isAlive { self.worker.permit = $0 } }
         worker.fenceAgent = fence
+        let heartbeats: NodeLease.Heartbeats? = world.setup.sendsHeartbeats ? heartbeats : nil
         let renew: @Sendable () async -> Void = {
-            var lease = NodeLease(configuration, client: client, logger: logger, fence: fence) {
+            var lease = NodeLease(configuration, client: client, logger: logger, fence: fence, heartbeats: heartbeats) {
                 try await Task.sleep(for: .nanoseconds($0))
             }
             await lease.run { agent.nodeUID }
@@ -60,6 +62,15 @@ final class KubeletProcess: @unchecked Sendable {
         let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe, removeLeftovers]
         tasks = parts.map { worker.machine.start($0) }
         if let fence { tasks.append(worker.machine.start { await fence.run(client, ask: self.world.askToVouch) }) }
+        guard let fence, world.setup.restores else { return }
+        tasks.append(worker.machine.start { await fence.keepReporting(client) { self.worker.fencedPods } })
+    }
+
+    /// With a worker's default time between renewals.
+    private var heartbeats: NodeLease.Heartbeats {
+        NodeLease.Heartbeats(renewEvery: 60_000_000_000) { [route, worker] () async throws(StatusError) in
+            try await route.sendHeartbeat(of: worker.name)
+        }
     }
 
     func kill() {
@@ -140,9 +151,7 @@ final class KubeletProcess: @unchecked Sendable {
     private func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         await pause(action.duration)
         if case .startContainer = action, FenceTerms.applies(to: context.pod), world.mistake != .startNeedsNoPermit {
-            // As `FenceGate` does.
-            for _ in 0..<50 where worker.fenceAgent?.allows(context.spec.uid) != true { await pause(100) }
-            guard isAlive, worker.fenceAgent?.allows(context.spec.uid) == true else {
+            guard await passesGate(context.pod) else {
                 return .containerFailed(name: "main", reason: "CreateContainerError", message: "no permit", nil)
             }
         }
@@ -179,6 +188,18 @@ final class KubeletProcess: @unchecked Sendable {
         case .resize: return .resizeFailed(message: "the simulated runtime does not resize")
         case .cancelStart, .event: return .none
         }
+    }
+
+    /// As `FenceGate` does. Only a restore gives a node a new Lease, under which it must look the pod up again.
+    private func passesGate(_ pod: JSON) async -> Bool {
+        for _ in 0..<50 where worker.fenceAgent?.allows(pod.uid) != true { await pause(100) }
+        if world.setup.restores {
+            do { guard try await worker.fenceAgent?.confirm(pod, client) == true else { return false } } catch {
+                world.story.tell("\(pod.name) must wait: \(error.message)", about: pod.name)
+                return false
+            }
+        }
+        return isAlive && worker.fenceAgent?.allows(pod.uid) == true
     }
 
     /// Follows the convention of `AttachedVolume`: reports the volume as used, then waits until it is attached.

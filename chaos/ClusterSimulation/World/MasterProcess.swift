@@ -5,6 +5,8 @@ import KVCore
 import APIServer
 import Controllers
 import Logging
+import Master
+import NIOCore
 import NetHTTP
 import Objects
 import Raft
@@ -22,6 +24,8 @@ final class MasterProcess: @unchecked Sendable {
     var loopWrote: () -> Void = {}
     let world: World
     private var loops: (controllers: ControllerGroup, scheduler: SchedulerLoop)?
+    private lazy var relay: HeartbeatRelay = HeartbeatRelay(
+        on: nil, MetricsRegistry(), hear: { self.hear($0) }, forward: { await self.forward($0, within: $1) })
 
     init(_ world: World, on machine: Machine) {
         (self.world, self.machine) = (world, machine)
@@ -87,6 +91,27 @@ final class MasterProcess: @unchecked Sendable {
         return await Machine.$current.withValue(machine) {
             await request.send(through: server.client(as: user, fence: fence))
         }
+    }
+
+    func receiveHeartbeat(of node: String) async -> HeartbeatRelay.Outcome {
+        await withCheckedContinuation { continuation in
+            machine.run { relay.receive(node) { continuation.resume(returning: $0) } }
+        }
+    }
+
+    private func hear(_ nodes: [String]) -> HeartbeatRelay.Outcome {
+        guard let controllers = loops?.controllers, controllers.isActive else { return .unknown }
+        machine.run { controllers.hear(nodes) }
+        return .heard
+    }
+
+    private func forward(_ nodes: [String], within time: TimeAmount) async -> HeartbeatRelay.Outcome {
+        if world.mistake == .followerKeepsHeartbeats { return .heard }
+        await pause(0...(store.isCutOff ? max(0, time.nanoseconds / 1_000_000) : 2))
+        guard store.isReachable, let leader = world.masters.first(where: { $0.store === world.log.leader }) else {
+            return .unknown
+        }
+        return leader.hear(nodes)
     }
 
     /// Its view of the cluster, for a story.

@@ -17,10 +17,12 @@ enum Mistake: String, CaseIterable, Sendable {
     case finalizersAreStripped, volumeSeemsShared, silentNodeStaysReady, statusNeverMatches, daemonMissesDeletions
     // The scheduler and the kubelet.
     case schedulerIgnoresRequests, schedulerIgnoresTaints, schedulerIgnoresAffinity, kubeletMissesDeletions
+    // Heartbeats and restores.
+    case followerKeepsHeartbeats, restoreKeepsRevision
 
     // Fencing.
     case guardWithoutWatchdog, startNeedsNoPermit, fenceIgnoresWitnesses, workerIgnoresFence, nobodyVouches,
-        testimonyIsLost
+        testimonyIsLost, restoreAwaitsNoReports
 
     var needsFencing: Bool { Self.allCases.drop { $0 != .guardWithoutWatchdog }.contains(self) }
 
@@ -42,6 +44,9 @@ enum Mistake: String, CaseIterable, Sendable {
         case .budgetAllowsTooMany: .budget
         case .deletionIsForced, .guardWithoutWatchdog, .startNeedsNoPermit, .fenceIgnoresWitnesses, .workerIgnoresFence:
             .oneOrdinal
+        case .followerKeepsHeartbeats: .staysReady
+        case .restoreKeepsRevision: .settles
+        case .restoreAwaitsNoReports: .oneOrdinal
         case .nobodyVouches: .keepsRunning
         case .testimonyIsLost: .moves
         case .volumeSeemsShared, .wallClockEndsAttachment: .oneWriter

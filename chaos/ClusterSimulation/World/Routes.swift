@@ -2,6 +2,7 @@
 // driver.
 import API
 import APIServer
+import Master
 import Objects
 import Raft
 
@@ -69,6 +70,21 @@ final class NetworkRoute: Route, @unchecked Sendable {
             return .failure(fail(Self.lost, at: master))
         }
         return reply.mapError { $0.code >= 503 ? fail($0, at: master) : $0 }
+    }
+
+    func sendHeartbeat(of node: String) async throws(StatusError) {
+        await pause(0...2)
+        let master: MasterProcess = master
+        let fate: Int = world.isLossy ? timeline.chance.index(below: 8) : 7
+        let unavailable: StatusError = Status.failure("ServiceUnavailable", "no leader has answered", code: 503)
+        if isConnected(), fate >= 2 {
+            guard !master.store.isStopped, await master.receiveHeartbeat(of: node) == .heard else {
+                throw fail(unavailable, at: master)
+            }
+            if isConnected(), fate != 2 { return }
+        }
+        await pause(Self.patience)
+        throw fail(Self.lost, at: master)
     }
 
     private func deliverLate(_ request: Request, to master: MasterProcess) async {

@@ -12,6 +12,7 @@ extension World {
             await pause(lasts - Self.triggerMax)
             log.isHeld = false
         case .holdWrite(let write): await hold(write, for: lasts)
+        case .restore(let backup): await restore(backup, after: lasts)
         case .election: log.depose()
         case .lag(let role, let resource):
             await change(role, for: lasts) { master, isOn in
@@ -90,6 +91,10 @@ extension World {
         let victims = masters(role)
         await after(loopWrites: writes) { for master in victims where !master.store.isStopped { master.kill() } }
         await pause(time - Self.triggerMax)
+        restart(victims)
+    }
+
+    func restart(_ victims: [MasterProcess]) {
         for victim in victims {
             guard let place = masters.firstIndex(where: { $0 === victim }) else { continue }
             masters[place] = MasterProcess(self, on: victim.machine)

@@ -14,7 +14,10 @@ final class World: @unchecked Sendable {
     /// A settled cluster is watched for so long.
     private static let quietLength: Milliseconds = 25_000
 
+    let setup: Setup
     let log = SharedLog()
+    /// The backups so far, the oldest first.
+    var backups: [StateMachine] = []
     private(set) lazy var truth = Truth(schema)
     let story = Story()
     let schema = SchemaTable()
@@ -35,9 +38,10 @@ final class World: @unchecked Sendable {
     /// A digest of every write and its time.
     private(set) var trace = Hash64()
 
-    init(fences: Bool) throws {
+    init(_ setup: Setup) throws {
+        self.setup = setup
         accountKey = try ServiceAccountKey.make(.es256)
-        for worker in workers { worker.fences = fences }
+        for worker in workers { worker.fences = setup.fences }
     }
 
     var isLossy: Bool { lossyNetworks > 0 }
@@ -73,6 +77,7 @@ final class World: @unchecked Sendable {
         for write in commit.events.compactMap({ truth.take($0, by: writer) }) {
             story.tell(write)
             laws.check(write)
+            if setup.sendsHeartbeats { laws.checkReadiness(write) }
         }
     }
 
@@ -116,6 +121,7 @@ final class World: @unchecked Sendable {
     private func perform(_ step: Step) async {
         story.tell("step \(step.number): \(step.text)", isStep: true)
         switch step.content {
+        case .backup: backups.append(log.state)
         case .action(let action): await User(self).perform(action)
         case .fault(let fault, let lasts):
             laws.faults.append((fault, timeline.now...timeline.now + lasts))
