@@ -7,7 +7,7 @@ import Worker
 extension ClusterTests {
     private static let helmProgram = Shell.find("helm")
 
-    @Test(.enabled(if: helmProgram != nil, "needs Helm; make test fetches it"))
+    @Test(.enabled(if: helmProgram != nil, "needs Helm; make test-all fetches it"))
     func `Helm installs, upgrades, rolls back and removes a chart with a definition and hooks`() async throws {
         let cluster = try cluster()
         let chart = "\(TestCluster.clients)/notes"

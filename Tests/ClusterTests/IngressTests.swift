@@ -8,7 +8,7 @@ import Worker
 extension ClusterTests {
     private static let traefikProgram = Shell.find("traefik")
 
-    @Test(.enabled(if: traefikProgram != nil, "needs Traefik; make test fetches it"))
+    @Test(.enabled(if: traefikProgram != nil, "needs Traefik; make test-all fetches it"))
     func `an ingress controller serves a site at its load balancer's address, also without a worker`() async throws {
         let cluster = try cluster()
         try cluster.load(image: try Self.traefikImage(), as: "traefik.tar")

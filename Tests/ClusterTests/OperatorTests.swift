@@ -6,7 +6,7 @@ import Testing
 import Worker
 
 extension ClusterTests {
-    @Test(.enabled(if: PythonOperator.isPossible, "needs kopf; make test fetches it"))
+    @Test(.enabled(if: PythonOperator.isPossible, "needs kopf; make test-all fetches it"))
     func `a Python operator serves its kind through ten kills of the leading master`() async throws {
         let cluster = try cluster()
         let program = try await startOperator()

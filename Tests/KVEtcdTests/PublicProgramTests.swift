@@ -36,12 +36,13 @@ struct PublicProgramTests {
         #expect(ClientScript.run("with_etcd3gw.py") == "passed\n")
     }
 
-    @Test(.enabled(if: Shell.has("coredns") && ClientScript.canImport("dns"), "needs CoreDNS; make test fetches it"))
+    @Test(
+        .enabled(if: Shell.has("coredns") && ClientScript.canImport("dns"), "needs CoreDNS; make test-all fetches it"))
     func `CoreDNS answers with the store's records when the leader dies`() {
         #expect(ClientScript.run("with_coredns.py") == "passed\n")
     }
 
-    @Test(.enabled(if: Shell.has("kube-apiserver"), "needs kube-apiserver; make test fetches it"))
+    @Test(.enabled(if: Shell.has("kube-apiserver"), "needs kube-apiserver; make test-all fetches it"))
     func `kube-apiserver keeps its objects, watches and pages when the leader dies`() {
         #expect(ClientScript.run("with_kube_apiserver.py") == "passed\n")
     }
