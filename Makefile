@@ -94,6 +94,18 @@ test-health: ## cause each fault of a list, and check that every signal of healt
 	@sh scripts/packages.sh health
 	@python3 -B Tests/Health --program $(programs)/tern $(OPTIONS) $(WHAT)
 
+.PHONY: test-tutorial pictures
+test-tutorial: ## run the commands of the tutorial, and compare their output with the page; needs root: OPTIONS=--update
+	$(call daily,--product tern)
+	@sh scripts/packages.sh build
+	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PATH" \
+		python3 -B Tests/Tutorial --program $(programs)/tern $(OPTIONS)
+
+pictures: ## make the manual's pictures again; needs root and chromium: WHAT="architecture fencing drill dashboard"
+	$(call daily,--product tern)
+	@sh scripts/packages.sh build
+	@python3 -B scripts/pictures --program $(programs)/tern $(WHAT)
+
 test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
 	$(call program,tern)
 	@PROGRAM='$(PROGRAM)' sh Tests/Arm64/run.sh $(WHAT)

@@ -1,0 +1,102 @@
+"""Runs the commands of docs/start/tutorial.md in a temporary directory, and compares their output. Needs root."""
+
+import argparse
+import doctest
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import page
+from page import Failure, Step
+
+PAGE: Path = Path(__file__).resolve().parents[2] / "docs/start/tutorial.md"
+SHOWN_FOLDER: str = "/path/to/tern"
+COMMAND_SECONDS_MAX: int = 600
+REPEAT_SECONDS_MAX: int = 180
+
+
+class Terminal:
+    """A directory that stands for the reader's clone. Variables last from one command to the next."""
+
+    def __init__(self, program: Path) -> None:
+        self.folder: Path = Path(tempfile.mkdtemp(prefix="tern-tutorial-")).resolve()
+        (self.folder / "bin").mkdir()
+        shutil.copy(program, self.folder / "bin/tern")
+        # The program is built already, so `make up` has only its last step left.
+        (self.folder / "Makefile").write_text("up:\n\t@bin/tern up\n")
+        self.variables: dict[str, str] = {**os.environ, "KUBECONFIG": str(self.folder / ".tern/kubeconfig")}
+
+    def run(self, command: str) -> str:
+        result = subprocess.run(
+            ["timeout", str(COMMAND_SECONDS_MAX), "bash", "-aec", f"{command}\nenv -0 >variables"],
+            cwd=self.folder,
+            env=self.variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        if result.returncode:
+            raise Failure(f"exit {result.returncode}: {result.stdout}")
+        self.variables = dict(pair.split("=", 1) for pair in (self.folder / "variables").read_text().split("\0")[:-1])
+        return result.stdout.replace(str(self.folder), SHOWN_FOLDER)
+
+    def close(self) -> None:
+        if (self.folder / ".tern").exists():
+            self.run("bin/tern down --remove")
+        shutil.rmtree(self.folder)
+
+
+def follow(step: Step, terminal: Terminal) -> list[str]:
+    """Repeats a command only where the page tells its reader to."""
+    print(f"$ {step.command}", flush=True)
+    deadline = time.monotonic() + REPEAT_SECONDS_MAX
+    while True:
+        output = ""
+        try:
+            output = terminal.run(step.command)
+            excerpt = step.excerpt(output)
+        except Failure as failure:
+            if not step.repeats or time.monotonic() > deadline:
+                raise Failure(f"{failure}\n{output}") from failure
+            time.sleep(2)
+        else:
+            print(output, end="", flush=True)
+            return excerpt
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--program", type=Path, default=Path(".build/debug/tern"), help="the tern to test")
+    parser.add_argument("--update", action="store_true", help="write the names and times of a good run into the page")
+    options = parser.parse_args()
+    if not options.program.is_file():
+        parser.error(f"there is no program {options.program}")
+    if doctest.testmod(page).failed:
+        raise Failure("the comparison fails its own examples")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    text = PAGE.read_text()
+    steps = page.steps(text)
+    terminal = Terminal(options.program)
+    try:
+        results = [(step.span, follow(step, terminal)) for step in steps]
+    finally:
+        terminal.close()
+    if options.update:
+        for (start, end), lines in reversed(results):
+            text = text[:start] + "".join(f"{line}\n" for line in lines) + text[end:]
+        PAGE.write_text(text)
+    print(f"All {len(steps)} commands of the tutorial passed.")
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except Failure as failure:
+        sys.exit(f"FAILED: {failure}")
