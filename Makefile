@@ -76,7 +76,7 @@ test-long: ## all seeds of the simulations, and the tests with servers 30 times 
 test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual machine; needs make build
 	@sh Tests/VM/run.sh
 
-test-install: ## install the package on three bare Debian machines, or on one: WHAT="debian13 ufw"; or WHAT=survival, fencing, fleet or plug; needs make build
+test-install: ## install the package on three bare Debian machines, or on one: WHAT="debian13 ufw"; or WHAT=survival, fencing, fleet, year or plug; needs make build
 	@sh Tests/Install/run.sh $(WHAT)
 
 test-compose: ## start the cluster of docker-compose.yml with an engine of its own; needs make build

@@ -25,5 +25,5 @@ echo /etc/needrestart/conf.d/tern.conf >"$stage/DEBIAN/conffiles"
 (cd "$stage" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$stage/DEBIAN/md5sums"
 mkdir -p "$output"
 file=$output/tern_${version}_$architecture.deb
-dpkg-deb --root-owner-group -Zxz -z"${LEVEL:-6}" --build "$stage" "$file" >/dev/null
+dpkg-deb --root-owner-group -Z"${COMPRESSION:-xz}" -z"${LEVEL:-6}" --build "$stage" "$file" >/dev/null
 echo "$file"

@@ -1,8 +1,8 @@
 # Machines for `make test-install`, to be sourced in the clone's folder: each is a bare Debian system that systemd-nspawn boots
 # from a folder of its own. A switch in a network namespace joins them; no machine reaches the host's network.
-work=$PWD/.build/install
-base=$work/base
-tag=ti-$(printf %s "$PWD" | sha256sum | cut -c1-6)      # two clones do not collide
+work=$PWD/.build/install${INSTANCE:+/$INSTANCE}
+base=$PWD/.build/install/base
+tag=ti-$(printf %s "$work" | sha256sum | cut -c1-6)      # two clones or instances do not collide
 client=10.99.0.254                                       # the switch's own address, where kubectl runs
 
 fail() { echo "make test-install: $*" >&2; exit 1; }

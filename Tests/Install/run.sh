@@ -17,9 +17,9 @@ if [ -n "$want" ]; then
   apt-get update >/dev/null
   DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
 fi
-# survival.sh, plug.sh, fencing.sh and fleet.sh say what they do with the machines.
+# survival.sh, plug.sh, fencing.sh, fleet.sh and year.sh say what they do with the machines.
 case $* in
-  ''|survival|plug|fencing|fleet) script=${1:-operate} ;;
+  ''|survival|plug|fencing|fleet|year) script=${1:-operate} ;;
   *) export KIND=container; exec sh Tests/VM/rows.sh "$@" ;;
 esac
 tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
@@ -27,6 +27,7 @@ PATH=$(cd "$tools" && pwd):$PATH
 package=${PACKAGE:-$(OUTPUT=$work/package LEVEL=1 sh packaging/deb.sh)}
 
 mkdir -p "$work"
+exec 9>"$base.lock"; flock 9   # instances share the bare system
 if [ ! -e "$base/var/lib/apt/made-2" ]; then
   echo "making a bare Debian system: some minutes, once"
   rm -rf "$base"
@@ -34,10 +35,12 @@ if [ ! -e "$base/var/lib/apt/made-2" ]; then
   chroot "$base" apt-get update >>"$work/debootstrap.log" 2>&1 || fail "no package lists: see $work/debootstrap.log"
   : >"$base/var/lib/apt/made-2"
 fi
+[ "$script" != year ] || . Tests/Install/year.sh
 # The machines have no network: apt finds what the package needs in its cache.
 cp "$package" "$base/opt/tern.deb"
 chroot "$base" apt-get install -y --download-only /opt/tern.deb age rclone >"$work/download.log" 2>&1 \
   || fail "the needed packages cannot be fetched: see $work/download.log"
+exec 9>&-
 
 clean() {
   for file in "$work"/*.helper; do [ ! -e "$file" ] || { kill -KILL "$(cat "$file")" || true; rm "$file"; }; done

@@ -1,0 +1,16 @@
+# `make test-install WHAT=year`: installs the package's dependencies once, and hands over to the program in year/.
+# shellcheck shell=sh disable=SC2154 # run.sh sources this while it has the lock of the bare system
+prepared=$base-year
+if [ ! -d "$prepared" ]; then
+  echo "installing what the package needs: once"
+  rm -rf "$prepared.part"; cp -a "$base" "$prepared.part"; cp "$package" "$prepared.part/opt/tern.deb"
+  # A year copies this system often, so what no step reads goes.
+  DEBIAN_FRONTEND=noninteractive chroot "$prepared.part" sh -ec 'apt-get install -y /opt/tern.deb age rclone
+    dpkg --purge tern; systemctl disable containerd cron; : >/etc/machine-id
+    rm -rf /opt/tern.deb /var/cache/apt /var/lib/apt/lists /var/lib/dbus/machine-id /usr/share/doc /usr/share/locale /usr/share/man
+    ' >"$work/prepare.log" 2>&1 || fail "the package cannot be installed: see $work/prepare.log"
+  mv "$prepared.part" "$prepared"
+fi
+exec 9>&-
+exec python3 -B Tests/Install/year --package "$package" ${NEWER:+--newer "$NEWER"} ${SEED:+--seed "$SEED"} \
+  ${STEPS:+--steps "$STEPS"} ${REPLAY:+--replay "$REPLAY"} ${SHRINK:+--shrink "$SHRINK"}

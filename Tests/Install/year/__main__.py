@@ -1,0 +1,117 @@
+"""An operator's year: seeded sequences of operations on installed machines, with laws after each (decision 0063)."""
+
+import argparse
+import fcntl
+import json
+import signal
+import sys
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import machines
+import plan
+from api import CORE, Unanswered
+from cluster import Broken, Cluster, Law
+from plan import Step
+from steps import found, take
+
+STEPS_PER_SEED: int = 20
+
+
+@dataclass(frozen=True)
+class Failure:
+    steps: list[Step]
+    broken: Broken
+    commands: list[str]
+
+
+def save_evidence(cluster: Cluster, folder: Path) -> None:
+    for name, machine in cluster.machines.items():
+        if machine.pid:
+            report = machine.run("journalctl -u 'tern-*' -o cat; cat /etc/tern/*.env; timeout 10 tern doctor --quiet")
+            (folder / f"{name}.log").write_text(report.output)
+    try:
+        for path in ("/api/v1/nodes", f"{CORE}/pods", f"{CORE}/events"):
+            (folder / f"{Path(path).name}.json").write_text(json.dumps(cluster.api.named(path), indent=1))
+    except Unanswered as error:
+        print(f"the objects are not saved: {error}")
+
+
+def live(steps: list[Step], options: argparse.Namespace) -> Failure | None:
+    """Runs the steps on a new cluster."""
+    folder = machines.WORK / "years" / time.strftime("%F-%H%M%S")
+    folder.mkdir(parents=True)
+    print(f"{plan.text(steps)}\n  logs: {folder}", flush=True)
+    taken: list[Step] = []
+    with open(folder / "commands.log", "w") as log:
+        cluster = Cluster(log, options.newer)
+        try:
+            machines.tear_down()
+            machines.set_up(options.package)
+            found(cluster)
+            for step in steps:
+                taken.append(step)
+                began = time.monotonic()
+                take(cluster, step)
+                print(f"  ok {len(taken)} {step} ({time.monotonic() - began:.0f} s)", flush=True)
+            return None
+        except (Broken, Unanswered) as error:
+            broken = error if isinstance(error, Broken) else Broken(Law.SERVICE, str(error))
+            print(f"  FAILED {plan.text(taken[-1:]) or 'the installation'}: {broken}", flush=True)
+            save_evidence(cluster, folder)
+            return Failure(taken, broken, cluster.commands)
+        finally:
+            cluster.clients.ended.set()
+            machines.tear_down()
+
+
+def report(failure: Failure, options: argparse.Namespace) -> None:
+    def failing_part(steps: list[Step]) -> list[Step]:
+        nonlocal failure
+        again = live(steps, options)
+        if not again or not again.steps or again.broken.law is not failure.broken.law:
+            return []
+        failure = again
+        return again.steps
+
+    is_shortest = plan.shrink(failure.steps, failing_part, options.shrink)
+    print("The shortest failing sequence" + (":" if is_shortest else f" after {options.shrink} trials:"))
+    print(*(f"    {command}" for command in failure.commands), failure.broken, sep="\n")
+    print(f"To repeat it: make test-install WHAT=year REPLAY='{plan.text(failure.steps)}'", flush=True)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--package", type=Path, required=True)
+    parser.add_argument("--newer", type=Path, help="the package of the first upgrade")
+    parser.add_argument("--seed", type=int, default=1, help=f"the first one; each gives {STEPS_PER_SEED} steps")
+    parser.add_argument("--steps", type=int, default=STEPS_PER_SEED)
+    parser.add_argument("--replay", type=plan.parse, help="steps like KIND:MACHINE:CHOICE:MISHAP, instead of a seed")
+    parser.add_argument("--shrink", type=int, default=20, help="the most trials of shorter sequences")
+    options = parser.parse_args()
+    for package in filter(None, (options.package, options.newer)):
+        if not package.is_file():
+            parser.error(f"{package} is missing")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    sequences = [
+        plan.generate(seed, min(STEPS_PER_SEED, left))
+        for seed, left in enumerate(range(options.steps, 0, -STEPS_PER_SEED), options.seed)
+    ]
+    passed = failed = 0
+    with open(machines.WORK / "year.lock", "w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            parser.error(f"another year runs in {machines.WORK}: give this one INSTANCE=NAME")
+        for seed, steps in enumerate([options.replay] if options.replay else sequences, options.seed):
+            print("replay" if options.replay else f"seed {seed}", end=": ")
+            if failure := live(steps, options):
+                report(failure, options)
+            passed += len(failure.steps[:-1] if failure else steps)
+            failed += failure is not None
+            print(f"so far {passed} steps passed and {failed} failed", flush=True)
+    return 1 if failed else 0
+
+
+sys.exit(main())

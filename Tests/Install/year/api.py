@@ -1,0 +1,89 @@
+"""A small client of the API, because a start of kubectl costs more than a whole check."""
+
+import base64
+import functools
+import http.client
+import json
+import re
+import ssl
+import tempfile
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+from machines import TAG, Machine, network
+
+Object = dict[str, Any]
+CORE: str = "/api/v1/namespaces/default"
+
+
+class Unanswered(Exception):
+    """A request has failed, and may have taken effect."""
+
+
+def field(kubeconfig: str, name: str) -> str:
+    if not (found := re.search(rf" {name}: (\S+)", kubeconfig)):
+        raise Unanswered(f"the kubeconfig has no {name}")
+    return found[1]
+
+
+@functools.lru_cache(maxsize=32)
+def credentials(kubeconfig: str) -> ssl.SSLContext:
+    authority, certificate, key = (
+        base64.b64decode(field(kubeconfig, f"{name}-data")).decode()
+        for name in ("certificate-authority", "client-certificate", "client-key")
+    )
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cadata=authority)
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(certificate, key, sep="\n", file=file, flush=True)
+        context.load_cert_chain(file.name)
+    return context
+
+
+class API:
+    """Uses a machine's kubeconfig from the switch. `address` replaces its server."""
+
+    def __init__(self, machine: Machine, address: str = "", seconds: float = 5) -> None:
+        self.machine: Machine = machine
+        self.address: str = address
+        self.seconds: float = seconds
+
+    def lines(self, method: str, path: str, body: Object | None = None) -> Iterator[bytes]:
+        subject = f"{method} {self.address}{path} with the kubeconfig of {self.machine}"
+        try:
+            kubeconfig = (self.machine.root / "etc/tern/kubeconfig").read_text()
+            server = f"{self.address}:6443" if self.address else field(kubeconfig, "server").removeprefix("https://")
+            link = http.client.HTTPSConnection(server, timeout=self.seconds, context=credentials(kubeconfig))
+            with closing(link):
+                with network(TAG):
+                    link.connect()
+                form = "application/merge-patch+json" if method == "PATCH" else "application/json"
+                link.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
+                response = link.getresponse()
+                if response.status >= 300:
+                    raise Unanswered(f"{subject}: {response.status} {response.read(300)!r}")
+                yield from response if "watch=" in path else [response.read()]
+        except (OSError, http.client.HTTPException) as error:
+            raise Unanswered(f"{subject}: {error!r}") from error
+
+    def call(self, method: str, path: str, body: Object | None = None) -> Object:
+        answer: Object = json.loads(b"".join(self.lines(method, path, body)))
+        return answer
+
+    def named(self, path: str) -> dict[str, Object]:
+        return {item["metadata"]["name"]: item for item in self.call("GET", path)["items"]}
+
+
+def fetch(machine: Machine, address: str) -> str:
+    """What the application answers to a program on that machine."""
+    try:
+        with closing(http.client.HTTPConnection(address, 8080, timeout=2)) as link, network(machine.namespace):
+            link.request("GET", "/")
+            return link.getresponse().read().decode().strip()
+    except (OSError, http.client.HTTPException) as error:
+        return repr(error)
+
+
+def is_ready(item: Object) -> bool:
+    return any((each["type"], each["status"]) == ("Ready", "True") for each in item["status"].get("conditions", []))

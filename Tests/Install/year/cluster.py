@@ -1,0 +1,187 @@
+"""The operator's machines, what the operator knows about them, and how a command is typed: badly, at times."""
+
+import re
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+from typing import TextIO, TypeVar
+
+from api import API, Unanswered
+from load import Clients
+from machines import TEMPLATE, Machine, Result, copy_disk, host, together
+from plan import MASTERS, WORKERS, Kind, Mishap, Step
+
+Value = TypeVar("Value")
+SHARED_ADDRESS: str = "10.99.0.250"
+FENCING: str = "--fencing-watchdog none"
+
+
+class Law(StrEnum):
+    WRITES = "no acknowledged write is lost"
+    ONE_WRITER = "there are never two writers"
+    TRUTH = "the API says what runs"
+    INFORMER = "the informer equals a fresh list"
+    SERVICE = "the cluster serves, or the verdict's remedy works"
+    MANUAL = "the manual's commands work"
+
+
+class Broken(Exception):
+    def __init__(self, law: Law, evidence: str) -> None:
+        super().__init__(f"'{law}' is broken: {evidence}")
+        self.law: Law = law
+
+
+def eventually(attempt: Callable[[], Value], seconds: float = 90) -> Value:
+    end = time.monotonic() + seconds
+    while True:
+        try:
+            return attempt()
+        except (Broken, Unanswered):
+            if time.monotonic() > end:
+                raise
+            time.sleep(1)
+
+
+@dataclass(frozen=True)
+class Moment:
+    """What a backup or a snapshot has."""
+
+    owed: frozenset[str]
+    pods_max: int
+    authority: str
+
+
+class Cluster:
+    def __init__(self, log: TextIO, newer: Path | None) -> None:
+        self.log: TextIO = log
+        self.newer: Path | None = newer
+        self.commands: list[str] = []
+        self.step: Step = Step(Kind.DEPLOY)
+        self.machines: dict[str, Machine] = {}
+        self.addresses: list[int] = list(range(1, 250))
+        self.desk: str = "m1"  # the master whose kubeconfig the clients have
+        self.clients: Clients = Clients(lambda: API(self[self.desk], SHARED_ADDRESS, seconds=3))
+        self.backups: list[tuple[str, Moment]] = []
+        self.snapshot: Moment | None = None  # the last one, while members, addresses and keys are the same
+        self.pods_max: int = 110
+        self.beats_judged: int = 0
+        self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
+
+    def __getitem__(self, name: str) -> Machine:
+        return self.machines[name]
+
+    @property
+    def api(self) -> API:
+        return API(self[self.desk], self[self.desk].address, seconds=20)
+
+    def others(self, name: str) -> list[Machine]:
+        return [self[each] for each in MASTERS if each != name]
+
+    def moment(self) -> Moment:
+        return Moment(self.clients.owed, self.pods_max, (self[self.desk].root / "var/lib/tern/pki/ca.crt").read_text())
+
+    def record(self, line: str) -> None:
+        print(time.strftime("%T"), line, file=self.log, flush=True)
+        if self.commands[-1:] != [line]:
+            self.commands.append(line)
+
+    def attempt(self, machine: Machine, command: str) -> Result:
+        self.record(f"{machine}$ " + re.sub(r"(--token|--ca-hash|--identity-key) \S+", r"\1 ...", command))
+        result = machine.run(command)
+        lines = result.output.splitlines() + ([] if result.ok else ["(failed)"])
+        print("".join(f"    {machine.name}: {line}\n" for line in lines), end="", file=self.log, flush=True)
+        return result
+
+    def run(self, machine: Machine, command: str, done: str = "") -> str:
+        """`done` matches a refusal which says that the work is done already."""
+        result = self.attempt(machine, command)
+        if not result.ok and not (done and re.search(done, result.output)):
+            raise Broken(Law.MANUAL, f"on {machine}, {command}:\n{result.output}")
+        return result.output
+
+    def fumble(self, machine: Machine, command: str, seconds: float, wrong: Machine | None, done: str = "") -> str:
+        """Runs a command of about `seconds` with the step's mishap. On `wrong` it may fail, but must do no harm."""
+        match self.step.mishap:
+            case Mishap.INTERRUPTED:
+                delay = seconds * (self.step.choice + 1) / 100
+                said = self.attempt(machine, f"timeout --foreground -s KILL {delay:.2f} {command}").output
+            case Mishap.REPEATED:
+                said = self.run(machine, command)
+            case Mishap.MISPLACED if wrong:
+                self.attempt(wrong, command)
+                said = ""
+            case _:
+                return self.run(machine, command)
+        return said + self.run(machine, command, done)
+
+    def new_address(self) -> str:
+        return f"10.99.0.{self.addresses.pop(0)}"
+
+    def new_machine(self, name: str, clone_of: Machine | None = None) -> Machine:
+        address = self.new_address()
+        machine = Machine(f"pc{address.rpartition('.')[2]}", name, address)
+        self.record(f"# {machine} is " + (f"a clone of {clone_of}" if clone_of else "a new machine with the package"))
+        if clone_of:
+            clone_of.save_disk(machine.root)
+        else:
+            copy_disk(TEMPLATE, machine.root)
+        machine.boot()
+        return machine
+
+    def provide(self, names: Iterable[str]) -> None:
+        together(lambda name: self.machines.update({name: self.new_machine(name)}), names)
+
+    def power_off(self, machines: list[Machine]) -> None:
+        self.record(f"# power off: {' '.join(map(str, machines))}")
+        together(Machine.power_off, machines)
+
+    def boot(self, machines: list[Machine]) -> None:
+        self.record(f"# power on: {' '.join(map(str, machines))}")
+        together(Machine.boot, machines)
+
+    def discard(self, machines: list[Machine]) -> None:
+        self.power_off(machines)
+        host('rm -rf "$@"', *(path for machine in machines for path in (machine.root, *machine.snapshots)))
+
+    def invitation(self, as_master: bool) -> str:
+        role = "master --ttl 2h" if as_master else "worker"
+        return join_command(eventually(lambda: self.run(self[self.desk], f"tern token create --join {role}")))
+
+    def enrol(self, name: str, join: str) -> None:
+        """Runs a join command on a machine that has no role yet."""
+        if "--identity-key" not in join:
+            join += f" -- {FENCING}"
+        elif name in WORKERS:
+            join = f"{join.removesuffix(' --worker')} --worker --worker-options '{FENCING}'"
+        self.fumble(self[name], join, 4, self[self.desk] if "--identity-key" in join else None)
+        if name in WORKERS:
+            eventually(lambda: self.run(self[name], "tern image load /shared/hello.tar"))
+
+    def delete(self, path: str) -> None:
+        self.record(f"kubectl delete --raw '{path}'")
+        self.api.call("DELETE", path)
+
+    def patch_node(self, name: str, patch: dict[str, object], command: str) -> None:
+        self.record(command)
+        eventually(lambda: self.api.call("PATCH", f"/api/v1/nodes/{name}", patch))
+
+    def replace(self, name: str) -> None:
+        self.desk, self.snapshot = self.others(name)[0].name, None
+        self.discard([self[name]])
+        self.provide([name])
+        if self.has_generations:
+            join = join_command(eventually(lambda: self.run(self[self.desk], f"tern replace {name}")))
+        elif name in MASTERS:
+            join = f"{self.invitation(True)} --name {name} --replace"
+        else:
+            self.delete(f"/api/v1/nodes/{name}")
+            join = self.invitation(False)
+        self.enrol(name, join)
+
+
+def join_command(output: str) -> str:
+    if not (found := re.search(r"tern join .*--token.*", output)):
+        raise Broken(Law.MANUAL, f"no join command in:\n{output}")
+    return found[0]

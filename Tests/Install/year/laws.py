@@ -1,0 +1,133 @@
+"""The laws that hold after each step, and an operator who follows the verdict when the cluster does not serve."""
+
+import itertools
+import json
+import re
+import time
+
+from api import API, CORE, Unanswered, fetch, is_ready
+from cluster import Broken, Cluster, Law
+from load import ENTRIES, REPLICAS
+from machines import SHARED
+from plan import MASTERS, NAMES, WORKERS, Kind
+
+# For the cluster to heal by itself, and for each remedy. Fencing takes 35 s.
+PATIENCE_SECONDS: int = 50
+ROUNDS: int = 4
+
+
+def require(holds: object, law: Law, evidence: str) -> None:
+    if not holds:
+        raise Broken(law, evidence)
+
+
+def beats() -> list[str]:
+    return (SHARED / "beats").read_text().split("\n")[:-1]
+
+
+def one_writer(cluster: Cluster) -> None:
+    """A container that writes again after another one has written ran beside it. This needs no clock."""
+    turns = [writer for writer, _ in itertools.groupby(beats()[cluster.beats_judged :])]
+    twice = sorted(writer for writer in set(turns) if turns.count(writer) > 1)
+    require(not twice, Law.ONE_WRITER, f"{twice} took {len(turns) - len(set(turns))} turns with another writer")
+
+
+def masters_agree(cluster: Cluster) -> None:
+    clients = cluster.clients
+    with clients.writing:
+        clients.write()
+        for name in MASTERS:
+            api = API(cluster[name], cluster[name].address)
+            list(api.lines("GET", "/readyz"))
+            listed = api.named(ENTRIES)
+            lost = sorted(clients.owed - listed.keys())
+            require(not lost, Law.WRITES, f"{name} is ready, and lacks {len(lost)} writes, such as {lost[:3]}")
+        cached, fresh = (
+            {(name, item["metadata"]["resourceVersion"]) for name, item in items.items()}
+            for items in (dict(clients.cache), listed)
+        )
+        require(cached == fresh, Law.INFORMER, f"only one of them has {sorted(cached ^ fresh)[:3]}")
+
+
+def application_runs(cluster: Cluster) -> None:
+    api = API(cluster[cluster.desk])
+    nodes, pods = api.named("/api/v1/nodes"), api.named(f"{CORE}/pods")
+    ready = sorted(name for name, node in nodes.items() if is_ready(node) and not node["spec"].get("unschedulable"))
+    require(ready == sorted(WORKERS), Law.SERVICE, f"only the nodes {ready} take pods")
+    pods = {name: pod for name, pod in pods.items() if pod["status"]["phase"] not in ("Failed", "Succeeded")}
+    waiting = [name for name, pod in pods.items() if not is_ready(pod) or "deletionTimestamp" in pod["metadata"]]
+    require(len(pods) == REPLICAS + 1 and not waiting, Law.SERVICE, f"of {list(pods)}, {waiting} are not ready")
+    for name in WORKERS:
+        addresses = [each["address"] for each in nodes[name]["status"].get("addresses", [])]
+        require(cluster[name].address in addresses, Law.TRUTH, f"the Node of {cluster[name]} has {addresses}")
+        said = {pod["metadata"]["uid"] for pod in pods.values() if pod["spec"]["nodeName"] == name}
+        running = cluster[name].running_pods()
+        require(said == running, Law.TRUTH, f"{name} runs {sorted(running)}, not {sorted(said)}")
+    service = api.call("GET", f"{CORE}/services/web")["spec"]["clusterIP"]
+    for worker in WORKERS:
+        for name in pods.keys() - {"db-0"}:
+            address = pods[name]["status"]["podIP"]
+            answer = fetch(cluster[worker], address)
+            require(answer == name, Law.TRUTH, f"{name} has {address}, where {worker} gets {answer}")
+            answer = fetch(cluster[worker], service)
+            require(answer in pods, Law.SERVICE, f"the Service answers {worker} with {answer}")
+    require(time.time() - (SHARED / "beats").stat().st_mtime < 3, Law.SERVICE, "db-0 does not write")
+
+
+def setting_holds(cluster: Cluster) -> None:
+    for name, node in cluster.api.named("/api/v1/nodes").items():
+        found = int(node["status"]["capacity"]["pods"])
+        require(found == cluster.pods_max, Law.WRITES, f"{name} has --max-pods {found}, not {cluster.pods_max}")
+
+
+def follow_verdict(cluster: Cluster, tried: set[str]) -> None:
+    """Types the commands that doctor prints, each once. Only a machine that was rolled back may be given up."""
+    by_address = {machine.address: machine for machine in cluster.machines.values()}
+    earlier = set(tried)
+    for name in NAMES:
+        output = cluster[name].run("tern doctor --quiet -o json 2>/dev/null").output
+        for finding in json.loads(output or "{}").get("findings", []):
+            remedy = finding.get("remedy", "")
+            print(f"    doctor on {name}: {finding['subject']}: {finding.get('trouble')} -> {remedy}", file=cluster.log)
+            place = re.match(r"on ([\d.]+): ", remedy)
+            machine = by_address.get(place[1]) if place else cluster[name]
+            command = re.search(r"systemctl restart tern-\w+|tern init --advertise-address [\d.]+", remedy)
+            if machine and command and (key := f"on {machine.name}: {command[0]}") not in tried:
+                tried.add(key)
+                print(f"      remedy {key}", flush=True)
+                cluster.attempt(machine, f"timeout 90 {command[0]}")
+            lost = cluster.step.name
+            is_given_up = re.search(rf"(tern replace|kubectl delete node) {lost}", remedy)
+            if is_given_up and earlier and cluster.step.kind is Kind.ROLLBACK and lost not in tried:
+                tried.add(lost)
+                print(f"      remedy: replace {lost}", flush=True)
+                cluster.replace(lost)
+                return
+
+
+def settle(cluster: Cluster, counts_writers: bool = True) -> None:
+    """Returns as soon as all laws hold."""
+    tried: set[str] = set()
+    for number in range(1, ROUNDS + 1):
+        end = time.monotonic() + PATIENCE_SECONDS
+        while time.monotonic() < end:
+            trouble = None
+            try:
+                application_runs(cluster)
+                masters_agree(cluster)
+            except Unanswered as error:
+                trouble = Broken(Law.SERVICE, str(error))
+            except Broken as error:
+                trouble = error
+            if counts_writers:
+                one_writer(cluster)
+            if not trouble:
+                return
+            time.sleep(0.7)
+        assert trouble
+        print(f"    still: {trouble}", file=cluster.log, flush=True)
+        before = len(tried)
+        if trouble.law is Law.SERVICE and number < ROUNDS:
+            follow_verdict(cluster, tried)
+        if number > 1 and len(tried) == before:
+            raise trouble

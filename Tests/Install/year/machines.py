@@ -1,0 +1,149 @@
+"""The machines of machines.sh, with cheap disks: their /usr consists of hard links, which dpkg never writes through."""
+
+import ctypes
+import os
+import re
+import subprocess
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeVar
+
+Item = TypeVar("Item")
+CLONE_NEWNET: int = 0x40000000
+COMMAND_SECONDS_MAX: int = 900
+
+
+def host(script: str, *arguments: object) -> str:
+    """Runs a script that may use the functions and variables of machines.sh."""
+    command = ["sh", "-ec", f". Tests/Install/machines.sh; shared=$work/shared; {script}", "sh", *map(str, arguments)]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+WORK: Path = Path(host('echo "$work"'))
+TAG: str = host('echo "$tag"')
+SHARED: Path = WORK / "shared"
+TEMPLATE: Path = WORK / "template"
+
+
+def together(action: Callable[[Item], object], items: Iterable[Item]) -> None:
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(action, items))
+
+
+@contextmanager
+def network(namespace: str) -> Iterator[None]:
+    """The sockets that this thread opens meanwhile belong to that namespace."""
+
+    def enter(descriptor: int) -> None:
+        if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), "setns")
+
+    with open("/proc/thread-self/ns/net") as former, open(f"/run/netns/{namespace}") as wanted:
+        enter(wanted.fileno())
+        try:
+            yield
+        finally:
+            enter(former.fileno())
+
+
+def copy_disk(source: Path, target: Path) -> None:
+    host(
+        """rm -rf "$2"; mkdir "$2"; cp -al "$1/usr" "$2/"
+        find "$1" -mindepth 1 -maxdepth 1 ! -name usr -exec cp -a -t "$2" {} +""",
+        source,
+        target,
+    )
+
+
+def install_template(package: Path) -> None:
+    host('cp "$2" "$1/tern.deb"; chroot "$1" dpkg --force-unsafe-io -i /tern.deb; rm "$1/tern.deb"', TEMPLATE, package)
+
+
+def set_up(package: Path) -> None:
+    copy_disk(Path(host('echo "$base-year"')), TEMPLATE)
+    install_template(package)
+    host('mkdir "$shared"; : >"$shared/beats"; sh Tests/Install/image.sh "$shared/hello.tar"; switch_on')
+
+
+def tear_down() -> None:
+    together(lambda file: host('power_off "$1"', file.stem), list(WORK.glob("pc*.pid")))
+    host('rm -rf "$work"/pc* "$shared" "$1"; [ ! -e "/run/netns/$tag" ] || ip netns delete "$tag"', TEMPLATE)
+
+
+@dataclass(frozen=True)
+class Result:
+    ok: bool
+    output: str
+
+
+@dataclass(eq=False)
+class Machine:
+    label: str  # of the hardware; a replacement has the same name and another label
+    name: str
+    address: str
+    pid: str = ""  # of its systemd, while it is on
+    snapshots: list[Path] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        return f"{self.name}@{self.address}"
+
+    @property
+    def root(self) -> Path:
+        return WORK / self.label
+
+    @property
+    def namespace(self) -> str:
+        return f"{TAG}-{self.label}"
+
+    def boot(self) -> None:
+        (self.root / "etc/hostname").write_text(f"{self.name}\n")
+        self.pid = host('boot "$1" "$2"; first_process "$1"', self.label, self.address)
+        # The new device has another MAC address, which real hardware would not.
+        for namespace in Path("/run/netns").glob(f"{TAG}*"):
+            flush = ["ip", "-n", namespace.name, "neighbour", "flush", "to", self.address]
+            subprocess.run(flush, capture_output=True, check=False)  # that machine may be going off
+
+    def power_off(self) -> None:
+        self.pid = ""
+        host('power_off "$1"', self.label)
+
+    def run(self, command: str) -> Result:
+        environment = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "timeout", str(COMMAND_SECONDS_MAX)]
+        ended = subprocess.run(
+            ["nsenter", "-t", self.pid, "-a", *environment, "sh", "-c", command],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+        )
+        return Result(ended.returncode == 0, ended.stdout)
+
+    def save_disk(self, target: Path) -> None:
+        """Copies the disk of one moment, as a hypervisor does."""
+        switch, frozen, thawed = Path(f"/sys/fs/cgroup/freezer/{self.namespace}/freezer.state"), "FROZEN", "THAWED"
+        if not switch.exists():
+            switch, frozen, thawed = Path(f"/sys/fs/cgroup/{self.namespace}/cgroup.freeze"), "1", "0"
+        copy_disk(TEMPLATE, target)
+        host('rm -r "$1/etc"', target)
+        switch.write_text(frozen)
+        try:
+            host(
+                """cd "$1"; for path in etc var/lib/tern var/lib/kubelet var/lib/cni var/backups/tern; do
+                [ ! -e $path ] || cp -a --parents $path "$2"; done""",
+                self.root,
+                target,
+            )
+        finally:
+            switch.write_text(thawed)
+
+    def running_pods(self) -> set[str]:
+        """The UIDs of the application's pods that have a process here."""
+        found: set[str] = set()
+        processes = f"/proc/{self.pid}/root/proc"
+        for pid in filter(str.isdigit, os.listdir(processes)):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                found.update(re.findall(r"YEAR_POD=([\w-]+)", Path(processes, pid, "environ").read_text("latin-1")))
+        return found

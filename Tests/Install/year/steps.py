@@ -1,0 +1,361 @@
+"""What the operator does in each step, by the manual and by what the commands print."""
+
+import hashlib
+import re
+from collections.abc import Callable
+from contextlib import suppress
+
+import load
+from api import API, CORE
+from cluster import SHARED_ADDRESS, Broken, Cluster, Law, Moment, eventually, join_command
+from laws import beats, require, setting_holds, settle
+from machines import SHARED, TEMPLATE, WORK, Machine, copy_disk, host, install_template, together
+from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
+
+STORE: str = "/var/lib/tern/store"
+
+
+def found(cluster: Cluster) -> None:
+    """Leaves a backup and a snapshot that are out of date already."""
+    cluster.provide(NAMES)
+    cluster.has_generations = "--original-is-gone" in cluster["m1"].run("tern restore --help").output
+    join = join_command(cluster.run(cluster["m1"], f"tern init --api-address {SHARED_ADDRESS}"))
+    for name in NAMES[1:]:
+        cluster.enrol(name, join if name in MASTERS else cluster.invitation(False))
+    cluster.record("# the Deployment web, the fenced StatefulSet db, a writing client and an informer start")
+    load.deploy(cluster.api)
+    cluster.clients.start()
+    settle(cluster)
+    for kind in (Kind.BACKUP, Kind.SNAPSHOT, Kind.DEPLOY):
+        take(cluster, Step(kind))
+
+
+def take(cluster: Cluster, step: Step) -> None:
+    cluster.step = step
+    cluster.record(f"## {step}")
+    if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.RECOVER, Kind.REMOVE, Kind.KEYS, Kind.ADDRESS, Kind.UPGRADE):
+        cluster.snapshot = None
+    ACTIONS[step.kind](cluster, step)
+    settle(cluster)
+    if cluster.has_generations:
+        if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.ROLLBACK):
+            eventually(lambda: cluster.run(cluster[cluster.desk], "tern config apply"), 30)
+        eventually(lambda: setting_holds(cluster), 60)
+
+
+def deploy(cluster: Cluster, step: Step) -> None:
+    """All pods are replaced, the database moves, and so does the leadership."""
+    eventually(lambda: cluster.run(cluster[step.name], f"tern member transfer {step.name}"))
+    home = cluster.api.call("GET", f"{CORE}/pods/db-0")["spec"]["nodeName"]
+    cluster.delete(f"{CORE}/pods")
+    cluster.patch_node(home, {"spec": {"unschedulable": True}}, f"kubectl cordon {home}")
+
+    def has_moved() -> None:
+        node = cluster.api.call("GET", f"{CORE}/pods/db-0")["spec"].get("nodeName", home)
+        require(node != home, Law.SERVICE, f"db-0 does not leave {home}")
+
+    eventually(has_moved)
+    cluster.patch_node(home, {"spec": {"unschedulable": None}}, f"kubectl uncordon {home}")
+
+
+def backup(cluster: Cluster, step: Step) -> None:
+    moment = cluster.moment()
+    said = cluster.fumble(cluster[step.name], f"tern backup /shared/backup-{len(cluster.backups)}", 1, cluster["w1"])
+    cluster.backups.append((re.findall(r"identity to (\S+)", said)[-1], moment))
+
+
+def chosen_backup(cluster: Cluster, step: Step) -> tuple[str, Moment]:
+    return cluster.backups[step.choice % len(cluster.backups)]
+
+
+def stop_masters(cluster: Cluster, machines: list[Machine]) -> None:
+    together(lambda machine: cluster.run(machine, "systemctl stop tern-master"), machines)
+
+
+def has_worker(machine: Machine) -> bool:
+    return (machine.root / "etc/tern/worker.env").exists()
+
+
+def regather(cluster: Cluster, name: str) -> None:
+    """The other masters join the only one."""
+    cluster.desk = name
+    join = join_command(cluster.run(cluster[name], "tern init")) + " --replace"
+    for machine in cluster.others(name):
+        if (machine.root / "etc/tern/master.env").exists():
+            cluster.fumble(machine, join, 3, cluster[name])
+        else:
+            cluster.enrol(machine.name, join)
+
+
+def restore(cluster: Cluster, step: Step) -> None:
+    """On one of the masters, or for a rebuild on a new machine after the loss of all three."""
+    (file, moment), before = chosen_backup(cluster, step), cluster.moment()
+    command = f"tern restore {file}"
+    if step.mishap is Mishap.MISPLACED:
+        cluster.attempt(cluster.others(step.name)[0], command)
+    if step.kind is Kind.REBUILD:
+        cluster.discard([cluster[name] for name in MASTERS])
+        cluster.provide(MASTERS)
+        command += f" --name {step.name}" + (" --original-is-gone" if cluster.has_generations else "")
+    else:
+        stop_masters(cluster, [cluster[name] for name in MASTERS])
+    cluster.clients.go_back(moment.owed)
+    cluster.pods_max = moment.pods_max
+    master = cluster[step.name]
+    said = cluster.fumble(master, command, 2, None, done="a master runs on")
+    if "This is a copy" in said:
+        said += eventually(lambda: cluster.run(master, "tern restore --original-is-gone"), 30)
+    workers = [cluster[name] for name in WORKERS if has_worker(cluster[name])]
+    for line in dict.fromkeys(re.findall(r"^  ((?:sed|systemctl) .*)", said, re.MULTILINE)):
+        for worker in workers:
+            cluster.run(worker, line)
+    regather(cluster, step.name)
+    if step.name in WORKERS and not has_worker(master):
+        cluster.enrol(step.name, cluster.invitation(False))
+    if moment.authority != before.authority:
+        join = cluster.invitation(False)
+        together(lambda worker: eventually(lambda: cluster.run(worker, join), 330), workers)
+
+
+def erase(cluster: Cluster, machine: Machine, name: str) -> None:
+    if cluster.has_generations:
+        cluster.run(machine, "tern stop")
+        cluster.fumble(machine, f"tern remove {name} --local --yes", 2, cluster[name], done="has no settings")
+        is_erased(machine)
+    cluster.discard([machine])
+
+
+def is_erased(machine: Machine) -> None:
+    left = machine.run(
+        """grep -rlsE -D skip 'PRIVATE KEY|client-key-data|^eyJ' /etc/tern /var/lib/tern /var/lib/kubelet /tmp /var/tmp
+        find /var/backups/tern -type f 2>/dev/null; pgrep -a '^tern|d-shim'"""
+    ).output
+    require(not left, Law.MANUAL, f"the removed {machine} still has:\n{left}")
+
+
+def trial(cluster: Cluster, step: Step) -> None:
+    """A restore on a spare machine, where the operator feels free to delete things."""
+    file, moment = chosen_backup(cluster, step)
+    if cluster.has_generations:
+        cluster.fumble(cluster[step.name], f"tern restore {file} --rehearse", 1, cluster["w1"])
+    spare = cluster.new_machine("spare")
+    cluster.fumble(spare, f"tern restore {file} --name {step.name}", 2, cluster[step.name], done="a master runs on")
+    cluster.run(spare, "tern init")
+    copy = API(spare, seconds=60)
+    require(moment.owed <= copy.named(load.ENTRIES).keys(), Law.WRITES, f"{file} lacks writes")
+    cluster.record(f"{spare}$ kubectl delete configmap {min(moment.owed)}")
+    copy.call("DELETE", f"{load.ENTRIES}/{min(moment.owed)}")
+    settle(cluster)
+    erase(cluster, spare, step.name)
+
+
+def recover(cluster: Cluster, step: Step) -> None:
+    """The other masters are lost with their machines, or only stopped."""
+    survivor, others = cluster[step.name], cluster.others(step.name)
+    received = cluster.clients.owed
+    API(survivor, survivor.address, seconds=20).named(load.ENTRIES)
+    command = f"tern member recover --data-dir {STORE} --name {step.name} --accept-data-loss"
+    if step.mishap is Mishap.MISPLACED:
+        cluster.attempt(others[0], command)
+    if step.choice % 2:
+        cluster.discard(others)
+        cluster.provide(machine.name for machine in others)
+    else:
+        stop_masters(cluster, others)
+    stop_masters(cluster, [survivor])
+    cluster.clients.go_back(received)
+    cluster.fumble(survivor, command, 1, cluster["w1"])
+    cluster.run(survivor, "systemctl start tern-master")
+    regather(cluster, step.name)
+
+
+def remove_by_hand(cluster: Cluster, name: str) -> None:
+    cluster.run(cluster[name], "systemctl disable --now tern-master tern-worker && tern stop")
+    if name in MASTERS:
+        member = f"$(tern member list | grep -w {name} | cut -f1)"
+        eventually(lambda: cluster.run(cluster[cluster.desk], f"tern member remove {member}"))
+    if name in WORKERS:
+        cluster.delete(f"/api/v1/nodes/{name}")
+    cluster.discard([cluster[name]])
+    cluster.provide([name])
+
+
+def remove(cluster: Cluster, step: Step) -> None:
+    """A running or a lost machine leaves, and one of its name joins."""
+    machine, desk = cluster[step.name], cluster.others(step.name)[0]
+    cluster.desk = desk.name
+    command, done = f"tern remove {step.name} --yes", "has no machine|run this on one"
+    if not cluster.has_generations:
+        remove_by_hand(cluster, step.name)
+    elif step.choice % 3 == 2:
+        cluster.discard([machine])
+        cluster.provide([step.name])
+        eventually(lambda: cluster.fumble(desk, f"{command} --lost", 1, cluster["w1"], done))
+    else:
+        right, wrong = (machine, desk) if step.name in MASTERS else (desk, machine)
+        if "add --lost" in cluster.fumble(right, command, 12, wrong, f"{done}|add --lost"):
+            eventually(lambda: cluster.run(desk, f"{command} --lost", done))
+        eventually(lambda: is_erased(machine), 60)
+    cluster.enrol(step.name, cluster.invitation(step.name in MASTERS))
+
+
+def keys(cluster: Cluster, step: Step) -> None:
+    key = ("cluster", "store", "service-accounts", "front-proxy")[step.choice % 4]
+    cluster.desk = step.name
+    cluster.fumble(cluster[step.name], f"tern keys replace {key}", 20, cluster["w1"])
+    for other in cluster.others(step.name) if key == "cluster" else []:
+        cluster.run(other, "tern kubeconfig >/etc/tern/kubeconfig")
+    cluster.fumble(cluster[step.name], f"tern keys finish {key}", 10, cluster.others(step.name)[0])
+
+
+def install_later_build(cluster: Cluster) -> None:
+    """The same program, with the stamp of another commit of one second later."""
+    cluster.record("# every machine gets the program of a later commit")
+    program = bytearray((TEMPLATE / "usr/bin/tern").read_bytes())
+    commit = re.findall(r"commit ([0-9a-f]+)", host('"$1" version', TEMPLATE / "usr/bin/tern"))
+    if not commit or not (stamp := re.search(commit[0].encode() + rb"[0-9a-f]* (\d+)", program)):
+        raise SystemExit("an upgrade needs a program that make has built in a git clone")
+    program[stamp.start() : stamp.end()] = f"{hashlib.sha1(stamp[0]).hexdigest()} {int(stamp[1]) + 1}".encode()
+    (SHARED / "tern").write_bytes(program)
+    roots = [TEMPLATE, *(machine.root for machine in cluster.machines.values())]
+    host('cd "$shared"; chmod 755 tern; for root; do ln -f tern "$root/usr/bin/tern"; done; rm tern', *roots)
+
+
+def upgrade(cluster: Cluster, step: Step) -> None:
+    cluster.run(cluster[step.name], "tern backup /var/backups/tern --keep 14")
+    if cluster.newer:
+        install_template(cluster.newer)
+        host('cp "$1" "$shared/newer.deb"', cluster.newer)
+        together(lambda machine: cluster.run(machine, "dpkg -i /shared/newer.deb"), cluster.machines.values())
+        cluster.newer, cluster.has_generations = None, True
+    else:
+        install_later_build(cluster)
+    cluster.fumble(cluster[step.name], "tern upgrade apply", 20, cluster["w1"])
+
+
+def setting(cluster: Cluster, step: Step) -> None:
+    value = 20 + step.choice
+    if not cluster.has_generations:
+        for name in MASTERS:
+            edit = f"""echo 'TERN_MASTER_OPTIONS="--event-ttl {value}h"' >>/etc/tern/master.env"""
+            cluster.run(cluster[name], f"{edit}; systemctl restart tern-master")
+    elif step.choice % 2:
+        cluster.fumble(cluster[step.name], f"tern config set masters -- --event-ttl {value}h", 15, cluster["w1"])
+    else:
+        cluster.fumble(cluster[step.name], f"tern config set workers -- --max-pods {value}", 15, cluster["w1"])
+        cluster.pods_max = value
+
+
+def address(cluster: Cluster, step: Step) -> None:
+    machine = cluster[step.name]
+    cluster.power_off([machine])
+    machine.address = cluster.new_address()
+    cluster.boot([machine])
+    if step.name in MASTERS:
+        cluster.fumble(machine, f"tern init --advertise-address {machine.address}", 8, cluster.others(step.name)[0])
+
+
+def snapshot(cluster: Cluster, _: Step) -> None:
+    cluster.record("# a snapshot of each machine's disk")
+    cluster.snapshot = cluster.moment()
+    for machine in cluster.machines.values():
+        machine.snapshots.append(WORK / f"{machine.label}-snapshot-{len(machine.snapshots)}")
+    together(lambda machine: machine.save_disk(machine.snapshots[-1]), cluster.machines.values())
+
+
+def put_back(cluster: Cluster, machine: Machine, choice: int) -> None:
+    index = choice % len(machine.snapshots)
+    cluster.record(f"# {machine} gets the disk of its snapshot {index}, and the present package")
+    copy_disk(machine.snapshots[index], machine.root)
+    host('ln -f "$1/usr/bin/tern" "$2/usr/bin/tern"', TEMPLATE, machine.root)
+
+
+def start(cluster: Cluster, machines: list[Machine]) -> None:
+    """With a mishap, the power fails again while they start."""
+    cluster.boot(machines)
+    if cluster.step.mishap in (Mishap.INTERRUPTED, Mishap.REPEATED):
+        cluster.power_off(machines)
+        cluster.boot(machines)
+
+
+def rollback(cluster: Cluster, step: Step) -> None:
+    """One machine goes back to any of its snapshots, or two or three masters go back to the last one."""
+    machine = cluster[step.name]
+    is_alone = step.choice % 2 == 0
+    if not (machine.snapshots if is_alone else cluster.snapshot):
+        snapshot(cluster, step)
+        settle(cluster)
+    if is_alone:
+        cluster.desk = cluster.others(step.name)[0].name
+        cluster.power_off([machine])
+        put_back(cluster, machine, step.choice // 2)
+        start(cluster, [machine])
+        return
+    assert cluster.snapshot
+    # A new history that has overtaken the old one cannot be noticed (decision 0060).
+    cluster.record("# 300 more writes")
+    for _ in range(300):
+        eventually(cluster.clients.write)
+    back = cluster.others(step.name)
+    cluster.power_off([cluster[name] for name in MASTERS])
+    cluster.clients.go_back(cluster.snapshot.owed)
+    cluster.desk, cluster.pods_max = back[0].name, cluster.snapshot.pods_max
+    together(lambda each: put_back(cluster, each, -1), back)
+    start(cluster, back)
+    eventually(cluster.clients.write)
+    if step.name in MASTERS:
+        cluster.boot([machine])
+        if eventually(lambda: has_forked(machine)):
+            cluster.run(machine, f"rm -rf {STORE}.forked; mv {STORE} {STORE}.forked; systemctl start tern-master")
+    # The manual says that fenced pods do not wait here.
+    settle(cluster, counts_writers=False)
+    cluster.beats_judged = len(beats())
+
+
+def has_forked(master: Machine) -> bool:
+    if master.run(f"test -e {STORE}/forked").ok:
+        return True
+    API(master, master.address).named(load.ENTRIES)
+    return False
+
+
+def clone(cluster: Cluster, step: Step) -> None:
+    """A copy of a disk boots at another address beside its original."""
+    twin = cluster.new_machine(step.name, clone_of=cluster[step.name])
+    if step.name in MASTERS:
+        cluster.attempt(twin, f"tern init --advertise-address {twin.address}")
+    if step.name in WORKERS:
+        with suppress(Broken):  # gives it the time to do harm
+            eventually(lambda: require(twin.running_pods(), Law.TRUTH, "the clone runs no pod"), 10)
+    cluster.attempt(twin, "tern doctor --quiet")
+    erase(cluster, twin, step.name)
+
+
+def power(cluster: Cluster, step: Step) -> None:
+    """One machine, all but one, or all lose their power."""
+    names = ([step.name], [name for name in NAMES if name != step.name], list(NAMES))[step.choice % 3]
+    machines = [cluster[name] for name in names]
+    cluster.power_off(machines)
+    if len(machines) == 1:
+        eventually(cluster.clients.write)
+    start(cluster, machines)
+
+
+ACTIONS: dict[Kind, Callable[[Cluster, Step], None]] = {
+    Kind.DEPLOY: deploy,
+    Kind.BACKUP: backup,
+    Kind.RESTORE: restore,
+    Kind.REBUILD: restore,
+    Kind.TRIAL: trial,
+    Kind.RECOVER: recover,
+    Kind.REPLACE: lambda cluster, step: cluster.replace(step.name),
+    Kind.REMOVE: remove,
+    Kind.KEYS: keys,
+    Kind.UPGRADE: upgrade,
+    Kind.SETTING: setting,
+    Kind.ADDRESS: address,
+    Kind.SNAPSHOT: snapshot,
+    Kind.ROLLBACK: rollback,
+    Kind.CLONE: clone,
+    Kind.POWER: power,
+}
