@@ -4,11 +4,10 @@ prepared=$base-year
 if [ ! -d "$prepared" ]; then
   echo "installing what the package needs: once"
   rm -rf "$prepared.part"; cp -a "$base" "$prepared.part"; cp "$package" "$prepared.part/opt/tern.deb"
-  # A year copies this system often, so what no step reads goes.
   DEBIAN_FRONTEND=noninteractive chroot "$prepared.part" sh -ec 'apt-get install -y /opt/tern.deb age rclone
     dpkg --purge tern; systemctl disable containerd cron; : >/etc/machine-id
-    rm -rf /opt/tern.deb /var/cache/apt /var/lib/apt/lists /var/lib/dbus/machine-id /usr/share/doc /usr/share/locale /usr/share/man
-    ' >"$work/prepare.log" 2>&1 || fail "the package cannot be installed: see $work/prepare.log"
+    rm -rf /opt/tern.deb /var/cache/apt /var/lib/apt/lists /var/lib/dbus/machine-id' >"$work/prepare.log" 2>&1 \
+    || fail "the package cannot be installed: see $work/prepare.log"
   mv "$prepared.part" "$prepared"
 fi
 exec 9>&-

@@ -29,7 +29,7 @@ class Failure:
 def save_evidence(cluster: Cluster, folder: Path) -> None:
     for name, machine in cluster.machines.items():
         if machine.pid:
-            report = machine.run("journalctl -u 'tern-*' -o cat; cat /etc/tern/*.env; timeout 10 tern doctor --quiet")
+            report = machine.run("journalctl -u 'tern-*' -o cat; cat /etc/tern/*.env")
             (folder / f"{name}.log").write_text(report.output)
     try:
         for path in ("/api/v1/nodes", f"{CORE}/pods", f"{CORE}/events"):
@@ -48,8 +48,8 @@ def live(steps: list[Step], options: argparse.Namespace) -> Failure | None:
         cluster = Cluster(log, options.newer)
         try:
             machines.tear_down()
-            machines.set_up(options.package)
-            found(cluster)
+            machines.set_up()
+            found(cluster, options.package)
             for step in steps:
                 taken.append(step)
                 began = time.monotonic()

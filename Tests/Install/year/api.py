@@ -7,6 +7,7 @@ import json
 import re
 import ssl
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
@@ -15,6 +16,7 @@ from machines import TAG, Machine, network
 
 Object = dict[str, Any]
 CORE: str = "/api/v1/namespaces/default"
+IDLE: dict[tuple[str, str], tuple[http.client.HTTPSConnection, float]] = {}
 
 
 class Unanswered(Exception):
@@ -41,10 +43,21 @@ def credentials(kubeconfig: str) -> ssl.SSLContext:
     return context
 
 
+def connection(server: str, kubeconfig: str, seconds: float) -> http.client.HTTPSConnection:
+    """One that has just worked is used again, because handshakes are most of the clients' cost."""
+    link, used = IDLE.pop((server, kubeconfig), (None, 0))
+    if not link or time.monotonic() - used > 3:
+        link = http.client.HTTPSConnection(server, timeout=seconds, context=credentials(kubeconfig))
+        with network(TAG):
+            link.connect()
+    link.sock.settimeout(seconds)
+    return link
+
+
 class API:
     """Uses a machine's kubeconfig from the switch. `address` replaces its server."""
 
-    def __init__(self, machine: Machine, address: str = "", seconds: float = 5) -> None:
+    def __init__(self, machine: Machine, address: str = "", seconds: float = 10) -> None:
         self.machine: Machine = machine
         self.address: str = address
         self.seconds: float = seconds
@@ -54,16 +67,15 @@ class API:
         try:
             kubeconfig = (self.machine.root / "etc/tern/kubeconfig").read_text()
             server = f"{self.address}:6443" if self.address else field(kubeconfig, "server").removeprefix("https://")
-            link = http.client.HTTPSConnection(server, timeout=self.seconds, context=credentials(kubeconfig))
-            with closing(link):
-                with network(TAG):
-                    link.connect()
-                form = "application/merge-patch+json" if method == "PATCH" else "application/json"
-                link.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
-                response = link.getresponse()
-                if response.status >= 300:
-                    raise Unanswered(f"{subject}: {response.status} {response.read(300)!r}")
-                yield from response if "watch=" in path else [response.read()]
+            link = connection(server, kubeconfig, self.seconds)
+            form = "application/merge-patch+json" if method == "PATCH" else "application/json"
+            link.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
+            response = link.getresponse()
+            if response.status >= 300:
+                raise Unanswered(f"{subject}: {response.status} {response.read(300)!r}")
+            yield from response if "watch=" in path else [response.read()]
+            if link.sock and "watch=" not in path:
+                IDLE[server, kubeconfig] = (link, time.monotonic())
         except (OSError, http.client.HTTPException) as error:
             raise Unanswered(f"{subject}: {error!r}") from error
 

@@ -1,5 +1,6 @@
 """The operator's machines, what the operator knows about them, and how a command is typed: badly, at times."""
 
+import os
 import re
 import time
 from collections.abc import Callable, Iterable
@@ -10,7 +11,7 @@ from typing import TextIO, TypeVar
 
 from api import API, Unanswered
 from load import Clients
-from machines import TEMPLATE, Machine, Result, copy_disk, host, together
+from machines import Machine, Result, delete, mount, together
 from plan import MASTERS, WORKERS, Kind, Mishap, Step
 
 Value = TypeVar("Value")
@@ -33,8 +34,13 @@ class Broken(Exception):
         self.law: Law = law
 
 
+def slowness() -> float:
+    """The factor by which waits and commands take longer on an overloaded host."""
+    return max(1, os.getloadavg()[0] / (8 * (os.cpu_count() or 1)))
+
+
 def eventually(attempt: Callable[[], Value], seconds: float = 90) -> Value:
-    end = time.monotonic() + seconds
+    end = time.monotonic() + seconds * slowness()
     while True:
         try:
             return attempt()
@@ -62,10 +68,11 @@ class Cluster:
         self.machines: dict[str, Machine] = {}
         self.addresses: list[int] = list(range(1, 250))
         self.desk: str = "m1"  # the master whose kubeconfig the clients have
-        self.clients: Clients = Clients(lambda: API(self[self.desk], SHARED_ADDRESS, seconds=3))
+        self.clients: Clients = Clients(lambda: API(self[self.desk], SHARED_ADDRESS, seconds=3 * slowness()))
         self.backups: list[tuple[str, Moment]] = []
         self.snapshot: Moment | None = None  # the last one, while members, addresses and keys are the same
         self.pods_max: int = 110
+        self.has_settings: bool = False
         self.beats_judged: int = 0
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
 
@@ -97,6 +104,9 @@ class Cluster:
     def run(self, machine: Machine, command: str, done: str = "") -> str:
         """`done` matches a refusal which says that the work is done already."""
         result = self.attempt(machine, command)
+        if not result.ok and (request := re.search(r"run 'kubectl delete csr (\S+)' first", result.output)):
+            self.delete(f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{request[1]}")
+            result = self.attempt(machine, command)
         if not result.ok and not (done and re.search(done, result.output)):
             raise Broken(Law.MANUAL, f"on {machine}, {command}:\n{result.output}")
         return result.output
@@ -105,7 +115,7 @@ class Cluster:
         """Runs a command of about `seconds` with the step's mishap. On `wrong` it may fail, but must do no harm."""
         match self.step.mishap:
             case Mishap.INTERRUPTED:
-                delay = seconds * (self.step.choice + 1) / 100
+                delay = seconds * slowness() * (self.step.choice + 1) / 100
                 said = self.attempt(machine, f"timeout --foreground -s KILL {delay:.2f} {command}").output
             case Mishap.REPEATED:
                 said = self.run(machine, command)
@@ -119,14 +129,16 @@ class Cluster:
     def new_address(self) -> str:
         return f"10.99.0.{self.addresses.pop(0)}"
 
-    def new_machine(self, name: str, clone_of: Machine | None = None) -> Machine:
+    def new_hardware(self, name: str) -> Machine:
         address = self.new_address()
-        machine = Machine(f"pc{address.rpartition('.')[2]}", name, address)
+        return Machine(f"pc{address.rpartition('.')[2]}", name, address)
+
+    def new_machine(self, name: str, clone_of: Machine | None = None) -> Machine:
+        machine = self.new_hardware(name)
         self.record(f"# {machine} is " + (f"a clone of {clone_of}" if clone_of else "a new machine with the package"))
         if clone_of:
-            clone_of.save_disk(machine.root)
-        else:
-            copy_disk(TEMPLATE, machine.root)
+            clone_of.save_disk(machine.disk)
+        mount(machine.disk, machine.root)
         machine.boot()
         return machine
 
@@ -143,7 +155,7 @@ class Cluster:
 
     def discard(self, machines: list[Machine]) -> None:
         self.power_off(machines)
-        host('rm -rf "$@"', *(path for machine in machines for path in (machine.root, *machine.snapshots)))
+        delete(*(path for machine in machines for path in (machine.root, machine.disk, *machine.snapshots)))
 
     def invitation(self, as_master: bool) -> str:
         role = "master --ttl 2h" if as_master else "worker"
@@ -155,7 +167,7 @@ class Cluster:
             join += f" -- {FENCING}"
         elif name in WORKERS:
             join = f"{join.removesuffix(' --worker')} --worker --worker-options '{FENCING}'"
-        self.fumble(self[name], join, 4, self[self.desk] if "--identity-key" in join else None)
+        self.fumble(self[name], join, 10, self[self.desk] if "--identity-key" in join else None)
         if name in WORKERS:
             eventually(lambda: self.run(self[name], "tern image load /shared/hello.tar"))
 

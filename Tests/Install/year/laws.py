@@ -6,7 +6,7 @@ import re
 import time
 
 from api import API, CORE, Unanswered, fetch, is_ready
-from cluster import Broken, Cluster, Law
+from cluster import Broken, Cluster, Law, slowness
 from load import ENTRIES, REPLICAS
 from machines import SHARED
 from plan import MASTERS, NAMES, WORKERS, Kind
@@ -109,7 +109,7 @@ def settle(cluster: Cluster, counts_writers: bool = True) -> None:
     """Returns as soon as all laws hold."""
     tried: set[str] = set()
     for number in range(1, ROUNDS + 1):
-        end = time.monotonic() + PATIENCE_SECONDS
+        end = time.monotonic() + PATIENCE_SECONDS * slowness()
         while time.monotonic() < end:
             trouble = None
             try:
@@ -123,7 +123,7 @@ def settle(cluster: Cluster, counts_writers: bool = True) -> None:
                 one_writer(cluster)
             if not trouble:
                 return
-            time.sleep(0.7)
+            time.sleep(slowness())
         assert trouble
         print(f"    still: {trouble}", file=cluster.log, flush=True)
         before = len(tried)

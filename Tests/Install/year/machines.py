@@ -1,4 +1,4 @@
-"""The machines of machines.sh, with cheap disks: their /usr consists of hard links, which dpkg never writes through."""
+"""The machines of machines.sh, with cheap disks: each is an overlay on the prepared system and the package."""
 
 import ctypes
 import os
@@ -25,7 +25,7 @@ def host(script: str, *arguments: object) -> str:
 WORK: Path = Path(host('echo "$work"'))
 TAG: str = host('echo "$tag"')
 SHARED: Path = WORK / "shared"
-TEMPLATE: Path = WORK / "template"
+LAYERS: list[Path] = []  # what a new disk has, with the newest package first
 
 
 def together(action: Callable[[Item], object], items: Iterable[Item]) -> None:
@@ -49,28 +49,47 @@ def network(namespace: str) -> Iterator[None]:
             enter(former.fileno())
 
 
-def copy_disk(source: Path, target: Path) -> None:
+def mount(disk: Path, root: Path) -> None:
+    """Tern's data lies beside the overlay, because containerd makes overlays of its own there."""
     host(
-        """rm -rf "$2"; mkdir "$2"; cp -al "$1/usr" "$2/"
-        find "$1" -mindepth 1 -maxdepth 1 ! -name usr -exec cp -a -t "$2" {} +""",
-        source,
-        target,
+        """mkdir -p "$1/upper" "$1/work" "$1/data" "$2"
+        mount -t overlay overlay -o "volatile,index=off,lowerdir=$3,upperdir=$1/upper,workdir=$1/work" "$2"
+        mkdir -p "$2/var/lib/tern"; mount --bind "$1/data" "$2/var/lib/tern"
+        """,
+        disk,
+        root,
+        ":".join(map(str, LAYERS)),
     )
 
 
-def install_template(package: Path) -> None:
-    host('cp "$2" "$1/tern.deb"; chroot "$1" dpkg --force-unsafe-io -i /tern.deb; rm "$1/tern.deb"', TEMPLATE, package)
+def delete(*paths: Path) -> None:
+    host('for path; do ! mountpoint -q "$path" || umount -l "$path"; done; rm -rf --one-file-system "$@"', *paths)
 
 
-def set_up(package: Path) -> None:
-    copy_disk(Path(host('echo "$base-year"')), TEMPLATE)
-    install_template(package)
+def copy_disk(source: Path, target: Path) -> None:
+    """Leaves out the programs, so a disk that comes back has the present package."""
+    host('mkdir "$2"; cd "$1"; cp -a --parents data upper/etc upper/var/lib "$2"', source, target)
+
+
+def add_package(package: Path, disk: Path) -> None:
+    if not disk.exists():
+        part, root = WORK / "pc-package.disk", WORK / "pc-package"
+        mount(part, root)
+        host('cp "$2" "$1/tern.deb"; chroot "$1" dpkg -i /tern.deb; rm "$1/tern.deb"', root, package)
+        delete(root)
+        part.rename(disk)
+    LAYERS.insert(0, disk / "upper")
+
+
+def set_up() -> None:
+    LAYERS[:] = [Path(host('echo "$base-year"'))]
     host('mkdir "$shared"; : >"$shared/beats"; sh Tests/Install/image.sh "$shared/hello.tar"; switch_on')
 
 
 def tear_down() -> None:
     together(lambda file: host('power_off "$1"', file.stem), list(WORK.glob("pc*.pid")))
-    host('rm -rf "$work"/pc* "$shared" "$1"; [ ! -e "/run/netns/$tag" ] || ip netns delete "$tag"', TEMPLATE)
+    delete(*WORK.glob("pc*"), SHARED)
+    host('[ ! -e "/run/netns/$tag" ] || ip netns delete "$tag"')
 
 
 @dataclass(frozen=True)
@@ -97,6 +116,16 @@ class Machine:
     @property
     def namespace(self) -> str:
         return f"{TAG}-{self.label}"
+
+    @property
+    def disk(self) -> Path:
+        return WORK / f"{self.label}.disk"
+
+    def insert_disk(self, saved: Path | None = None) -> None:
+        delete(self.root, self.disk)
+        if saved:
+            copy_disk(saved, self.disk)
+        mount(self.disk, self.root)
 
     def boot(self) -> None:
         (self.root / "etc/hostname").write_text(f"{self.name}\n")
@@ -126,16 +155,9 @@ class Machine:
         switch, frozen, thawed = Path(f"/sys/fs/cgroup/freezer/{self.namespace}/freezer.state"), "FROZEN", "THAWED"
         if not switch.exists():
             switch, frozen, thawed = Path(f"/sys/fs/cgroup/{self.namespace}/cgroup.freeze"), "1", "0"
-        copy_disk(TEMPLATE, target)
-        host('rm -r "$1/etc"', target)
         switch.write_text(frozen)
         try:
-            host(
-                """cd "$1"; for path in etc var/lib/tern var/lib/kubelet var/lib/cni var/backups/tern; do
-                [ ! -e $path ] || cp -a --parents $path "$2"; done""",
-                self.root,
-                target,
-            )
+            copy_disk(self.disk, target)
         finally:
             switch.write_text(thawed)
 

@@ -4,24 +4,45 @@ import hashlib
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 
 import load
 from api import API, CORE
 from cluster import SHARED_ADDRESS, Broken, Cluster, Law, Moment, eventually, join_command
 from laws import beats, require, setting_holds, settle
-from machines import SHARED, TEMPLATE, WORK, Machine, copy_disk, host, install_template, together
+from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host, together
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
 
 STORE: str = "/var/lib/tern/store"
 
 
-def found(cluster: Cluster) -> None:
+def install(cluster: Cluster, package: Path) -> None:
+    """Keeps the disks of the new cluster, so that further runs with the same package only boot them."""
+    kept = WORK / f"installed-{package.stat().st_size}-{package.stat().st_mtime_ns}"
+    cluster.machines = {name: cluster.new_hardware(name) for name in NAMES}
+    machines = list(cluster.machines.values())
+    if not (kept / "commands").exists():
+        host('rm -rf "$work"/installed-*; mkdir "$1"', kept)
+    add_package(package, kept / "package")
+    if not (kept / "commands").exists():
+        together(Machine.insert_disk, machines)
+        cluster.boot(machines)
+        join = join_command(cluster.run(cluster["m1"], f"tern init --api-address {SHARED_ADDRESS}"))
+        for name in NAMES[1:]:
+            cluster.enrol(name, join if name in MASTERS else cluster.invitation(False))
+        cluster.power_off(machines)
+        together(lambda machine: copy_disk(machine.disk, kept / machine.name), machines)
+        (kept / "commands").write_text("\n".join(cluster.commands))
+    cluster.commands = (kept / "commands").read_text().splitlines()
+    together(lambda machine: machine.insert_disk(kept / machine.name), machines)
+    cluster.boot(machines)
+
+
+def found(cluster: Cluster, package: Path) -> None:
     """Leaves a backup and a snapshot that are out of date already."""
-    cluster.provide(NAMES)
+    install(cluster, package)
     cluster.has_generations = "--original-is-gone" in cluster["m1"].run("tern restore --help").output
-    join = join_command(cluster.run(cluster["m1"], f"tern init --api-address {SHARED_ADDRESS}"))
-    for name in NAMES[1:]:
-        cluster.enrol(name, join if name in MASTERS else cluster.invitation(False))
+    eventually(cluster.clients.write)
     cluster.record("# the Deployment web, the fenced StatefulSet db, a writing client and an informer start")
     load.deploy(cluster.api)
     cluster.clients.start()
@@ -37,7 +58,7 @@ def take(cluster: Cluster, step: Step) -> None:
         cluster.snapshot = None
     ACTIONS[step.kind](cluster, step)
     settle(cluster)
-    if cluster.has_generations:
+    if cluster.has_settings:
         if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.ROLLBACK):
             eventually(lambda: cluster.run(cluster[cluster.desk], "tern config apply"), 30)
         eventually(lambda: setting_holds(cluster), 60)
@@ -60,8 +81,9 @@ def deploy(cluster: Cluster, step: Step) -> None:
 
 def backup(cluster: Cluster, step: Step) -> None:
     moment = cluster.moment()
-    said = cluster.fumble(cluster[step.name], f"tern backup /shared/backup-{len(cluster.backups)}", 1, cluster["w1"])
-    cluster.backups.append((re.findall(r"identity to (\S+)", said)[-1], moment))
+    folder = f"backup-{len(cluster.backups)}"
+    cluster.fumble(cluster[step.name], f"tern backup /shared/{folder}", 1, cluster["w1"], done="exists already")
+    cluster.backups.append((f"/shared/{folder}/{min((SHARED / folder).glob('tern-*.gz')).name}", moment))
 
 
 def chosen_backup(cluster: Cluster, step: Step) -> tuple[str, Moment]:
@@ -82,7 +104,7 @@ def regather(cluster: Cluster, name: str) -> None:
     join = join_command(cluster.run(cluster[name], "tern init")) + " --replace"
     for machine in cluster.others(name):
         if (machine.root / "etc/tern/master.env").exists():
-            cluster.fumble(machine, join, 3, cluster[name])
+            cluster.fumble(machine, join, 8, cluster[name])
         else:
             cluster.enrol(machine.name, join)
 
@@ -113,8 +135,18 @@ def restore(cluster: Cluster, step: Step) -> None:
     if step.name in WORKERS and not has_worker(master):
         cluster.enrol(step.name, cluster.invitation(False))
     if moment.authority != before.authority:
+        together(lambda worker: join_again(cluster, worker), workers)
+
+
+def join_again(cluster: Cluster, worker: Machine) -> None:
+    """For a worker whose CA the restored cluster does not have."""
+    if worker.name in MASTERS or not cluster.has_generations:
         join = cluster.invitation(False)
-        together(lambda worker: eventually(lambda: cluster.run(worker, join), 330), workers)
+    else:
+        join = join_command(eventually(lambda: cluster.run(cluster[cluster.desk], f"tern replace {worker.name}")))
+    if advice := re.search(r"\((systemctl .*)\) and remove (\S+) and (\S+)", cluster.run(worker, join, "and remove")):
+        cluster.run(worker, advice.expand(r"\1; rm -r \2 \3"))
+        cluster.enrol(worker.name, join)
 
 
 def erase(cluster: Cluster, machine: Machine, name: str) -> None:
@@ -127,7 +159,8 @@ def erase(cluster: Cluster, machine: Machine, name: str) -> None:
 
 def is_erased(machine: Machine) -> None:
     left = machine.run(
-        """grep -rlsE -D skip 'PRIVATE KEY|client-key-data|^eyJ' /etc/tern /var/lib/tern /var/lib/kubelet /tmp /var/tmp
+        """grep -rlsE -D skip 'PRIVATE KEY|client-key-data|^eyJ' /etc/tern /var/lib/tern /var/lib/kubelet /tmp \
+            /var/tmp /var/cache/tern*
         find /var/backups/tern -type f 2>/dev/null; pgrep -a '^tern|d-shim'"""
     ).output
     require(not left, Law.MANUAL, f"the removed {machine} still has:\n{left}")
@@ -211,20 +244,23 @@ def keys(cluster: Cluster, step: Step) -> None:
 def install_later_build(cluster: Cluster) -> None:
     """The same program, with the stamp of another commit of one second later."""
     cluster.record("# every machine gets the program of a later commit")
-    program = bytearray((TEMPLATE / "usr/bin/tern").read_bytes())
-    commit = re.findall(r"commit ([0-9a-f]+)", host('"$1" version', TEMPLATE / "usr/bin/tern"))
+    program = bytearray((LAYERS[0] / "usr/bin/tern").read_bytes())
+    commit = re.findall(r"commit ([0-9a-f]+)", host('"$1" version', LAYERS[0] / "usr/bin/tern"))
     if not commit or not (stamp := re.search(commit[0].encode() + rb"[0-9a-f]* (\d+)", program)):
         raise SystemExit("an upgrade needs a program that make has built in a git clone")
     program[stamp.start() : stamp.end()] = f"{hashlib.sha1(stamp[0]).hexdigest()} {int(stamp[1]) + 1}".encode()
-    (SHARED / "tern").write_bytes(program)
-    roots = [TEMPLATE, *(machine.root for machine in cluster.machines.values())]
-    host('cd "$shared"; chmod 755 tern; for root; do ln -f tern "$root/usr/bin/tern"; done; rm tern', *roots)
+    LAYERS.insert(0, SHARED / f"build-{len(LAYERS)}")
+    (LAYERS[0] / "usr/bin").mkdir(parents=True)
+    (LAYERS[0] / "usr/bin/tern").write_bytes(program)
+    (LAYERS[0] / "usr/bin/tern").chmod(0o755)
+    command = f"cp /shared/{LAYERS[0].name}/usr/bin/tern /usr/bin/tern.new && mv /usr/bin/tern.new /usr/bin/tern"
+    together(lambda machine: cluster.run(machine, command), cluster.machines.values())
 
 
 def upgrade(cluster: Cluster, step: Step) -> None:
     cluster.run(cluster[step.name], "tern backup /var/backups/tern --keep 14")
     if cluster.newer:
-        install_template(cluster.newer)
+        add_package(cluster.newer, WORK / "pc-newer")
         host('cp "$1" "$shared/newer.deb"', cluster.newer)
         together(lambda machine: cluster.run(machine, "dpkg -i /shared/newer.deb"), cluster.machines.values())
         cluster.newer, cluster.has_generations = None, True
@@ -235,6 +271,7 @@ def upgrade(cluster: Cluster, step: Step) -> None:
 
 def setting(cluster: Cluster, step: Step) -> None:
     value = 20 + step.choice
+    cluster.has_settings = cluster.has_generations
     if not cluster.has_generations:
         for name in MASTERS:
             edit = f"""echo 'TERN_MASTER_OPTIONS="--event-ttl {value}h"' >>/etc/tern/master.env"""
@@ -266,8 +303,7 @@ def snapshot(cluster: Cluster, _: Step) -> None:
 def put_back(cluster: Cluster, machine: Machine, choice: int) -> None:
     index = choice % len(machine.snapshots)
     cluster.record(f"# {machine} gets the disk of its snapshot {index}, and the present package")
-    copy_disk(machine.snapshots[index], machine.root)
-    host('ln -f "$1/usr/bin/tern" "$2/usr/bin/tern"', TEMPLATE, machine.root)
+    machine.insert_disk(machine.snapshots[index])
 
 
 def start(cluster: Cluster, machines: list[Machine]) -> None:
