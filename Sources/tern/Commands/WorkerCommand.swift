@@ -186,6 +186,7 @@ struct WorkerCommand: AsyncParsableCommand {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         try await join(configuration, addresses, group, logger)
         if joinOnly { Glibc.exit(0) }
+        try await CloneCheck(configuration, group: group, logger: logger).run()
         ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)
         let worker = try WorkerNode(configuration, group: group, logger: logger)
         let workerTask = Task { try await worker.run { SystemdNotifier.ready("takes pods") } }
