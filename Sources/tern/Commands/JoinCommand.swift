@@ -166,14 +166,14 @@ struct JoinCommand: AsyncParsableCommand {
         }
     }
 
-    /// A restore can bring back a CA that this worker no longer trusts. If the masters have it, the worker trusts it
+    /// A restore can bring back a CA that this worker has left. If the masters have it, the worker trusts it
     /// again and drops its certificates, which they do not know.
     private func returnToFormerAuthority(_ join: NodeJoin, _ group: any EventLoopGroup, _ logger: Logger) async throws {
-        guard try NodeJoin.pinnedChain(try PrivateFile.read(join.files.authority), caHash) == nil else { return }
-        let authority: String
-        do { authority = try await join.fetchAuthority(group, logger) } catch let error as WorkerError {
+        let authority: String?
+        do { authority = try await join.restoredAuthority(group, logger) } catch let error as WorkerError {
             return printError("warning: --ca-hash names a former CA, and the worker keeps its certificates: \(error)")
         }
+        guard let authority else { return }
         // In this order, a repeated command completes an interrupted one.
         try join.files.removeCertificates()
         try PrivateFile.write(authority, to: join.files.authority, mode: 0o644)

@@ -35,14 +35,25 @@ enum Administrator {
         }
     }
 
-    /// Writes the kubeconfigs that are missing. With `overwrite`, replaces existing ones too.
+    /// Writes the kubeconfigs that are missing or that the cluster refuses. With `overwrite`, replaces any.
     static func write(_ identity: ClusterIdentity, server: String, kubeconfig: String, overwrite: Bool = false) throws {
         let folder = kubeconfig.lastIndex(of: "/").map { String(kubeconfig[..<$0]) } ?? "."
         for (path, group) in [(kubeconfig, Administrators.group), ("\(folder)/\(emergencyFile)", "system:masters")]
-        where overwrite || !Files.exists(path) {
+        where try overwrite || !Files.exists(path) || isRefused(try Files.text(path), by: identity) {
             let issued = try identity.kubeconfigCertificate(name: name, group: group)
             let text = Kubeconfig.text(authorityPEM: identity.clusterCA.certificatePEM, issued, server: server)
             try Files.write(text, to: path, mode: 0o600, isDurable: true)
         }
+    }
+
+    /// Whether the kubeconfig has only the administrator's certificate, and that has expired or is of another CA.
+    private static func isRefused(_ kubeconfig: String, by identity: ClusterIdentity) throws -> Bool {
+        let found: [String] = kubeconfig.matches(of: #/client-certificate-data: ([\w+\/=]+)/#).map { String($0.1) }
+        guard found.count == 1 else { return false }
+        let pem: String = String(decoding: try Base64.decode(found[0]), as: UTF8.self)
+        guard try ClientCertificate(pem: pem).commonName == name else { return false }
+        let trusted: TrustBundle = try TrustBundle(pem: identity.clusterCA.certificatePEM)
+        do { _ = try trusted.verifyClient(try pemCertificates(pem)) } catch { return true }
+        return false
     }
 }

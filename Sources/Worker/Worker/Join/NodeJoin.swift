@@ -154,6 +154,35 @@ package struct NodeJoin: Sendable {
         return try Self.pinnedChain(try PrivateFile.read(files.authority), authorityHash) != nil
     }
 
+    /// The pinned CA, if the masters have it, and either this node does not trust it or they do not trust the node's
+    /// certificate. A restore causes that when it takes back a replacement of the CA, finished or not.
+    package func restoredAuthority(_ group: any EventLoopGroup, _ logger: Logger) async throws -> String? {
+        guard let pinned = try Self.pinnedChain(try PrivateFile.read(files.authority), authorityHash) else {
+            return try await fetchAuthority(group, logger)
+        }
+        guard Files.exists(files.certificate), try !hasCertificate(of: pinned) else { return nil }
+        // During a replacement the masters trust a second CA.
+        let tls: ClientTLS = try ClientTLS(trustRootsPEM: pinned)
+        let http: HTTPClient = HTTPClient(
+            configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
+        defer { Task { await http.shutdown() } }
+        var lastProblem: String = "no server was given"
+        for server in servers {
+            do { return try hasCertificate(of: try await fetch(from: server, http)) ? nil : pinned } catch {
+                lastProblem = "\(error)"
+            }
+        }
+        throw WorkerError("cannot fetch the cluster's authority: \(lastProblem)")
+    }
+
+    /// Whether one of these CAs has signed the client certificate, which may have expired.
+    private func hasCertificate(of authorities: String) throws -> Bool {
+        let chain: [[UInt8]] = try pemCertificates(try PrivateFile.read(files.certificate))
+        let trusted: TrustBundle = try TrustBundle(pem: authorities)
+        do { _ = try trusted.verifyClient(chain) } catch PKIError.expired { return true } catch { return false }
+        return true
+    }
+
     /// Returns the error message for a bootstrap token that the masters rejected. No I/O.
     package static func rejectedTokenMessage(_ error: StatusError) -> String {
         let reason = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
