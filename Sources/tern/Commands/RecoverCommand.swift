@@ -37,7 +37,14 @@ extension MemberCommand {
         var thoughOthersAnswer = false
         @Flag(help: "Recover. Without this flag the command only prints what would happen.") var acceptDataLoss = false
 
+        private var directory: String { dataDir.replacing(#/[/]+$/#, with: "") }
+        /// The new store is complete here before the old one moves, so an interrupted command can be repeated.
+        private var newData: String { "\(directory).recovering" }
+
         func run() async throws {
+            if acceptDataLoss, !Files.exists(directory), Files.exists(newData) {
+                try Files.renameDurably(newData, as: directory)
+            }
             let plan = try plan()
             for line in plan.summary { printLine(line) }
             let running = try await plan.others.answering(withinSeconds: 2)
@@ -51,10 +58,12 @@ extension MemberCommand {
                 throw CommandFailure(
                     "nothing was changed: stop the members that still run, or repeat with --though-others-answer")
             }
-            let oldDataPath = try moveDataAside()
+            try Files.removeTree(newData)
             try plan.store.write(
-                to: dataDir, members: [plan.me], me: plan.me.id, cluster: UInt64.random(in: 1 ... .max),
+                to: newData, members: [plan.me], me: plan.me.id, cluster: UInt64.random(in: 1 ... .max),
                 supersedes: plan.clusters)
+            let oldDataPath = try moveDataAside()
+            try Files.renameDurably(newData, as: directory)
             printLine("done: revision \(plan.store.revision); the old data is in \(oldDataPath)")
         }
 
@@ -124,10 +133,8 @@ extension MemberCommand {
 
         /// Renames the data directory to `<dataDir>.before-recovery-<number>`, and returns that path.
         private func moveDataAside() throws -> String {
-            var name = dataDir[...]
-            while name.hasSuffix("/") { name.removeLast() }
             for number in 1..<1000 {
-                let oldDataPath = "\(name).before-recovery-\(number)"
+                let oldDataPath = "\(directory).before-recovery-\(number)"
                 if Files.exists(oldDataPath) { continue }
                 guard rename(dataDir, oldDataPath) == 0 else {
                     throw CommandFailure("\(dataDir): \(String(cString: strerror(errno)))")
