@@ -74,6 +74,7 @@ extension RemoveCommand {
     private func paths(_ departure: Departure, _ machine: MachineServices) throws -> [String] {
         let pods: [String] = try machine.settings(.worker) == nil ? [] : [Self.podsDirectory].filter(Files.exists)
         return try Departure.Folder.backups.paths(in: MachineHealth.backupDirectory)
+            + [RestoreCommand.rehearsalDirectory].filter(Files.exists)
             + Departure.Folder.data.paths(in: departure.dataDirectory) + pods
             + Departure.Folder.settings.paths(in: machine.configDir)
     }

@@ -51,6 +51,9 @@ struct RestoreCommand: AsyncParsableCommand {
     var thoughOthersAnswer: Bool = false
     @OptionGroup var machine: MachineServices
 
+    /// An interrupted rehearsal leaves keys here, where the next one and `tern remove` find them.
+    static let rehearsalDirectory: String = "/var/cache/tern-rehearsal"
+
     var file: String { backup ?? "" }
     private var store: String { "\(machine.dataDir)/store" }
     /// The directory with the cluster's CAs and keys.
@@ -99,11 +102,12 @@ struct RestoreCommand: AsyncParsableCommand {
 
     /// Rehearses the restore on a new machine: it uses the backup's settings, and none of this machine's directories.
     private func runRehearsal() async throws {
-        // /tmp is often a tmpfs, and too small for a store.
-        var template: [CChar] = Array("/var/tmp/tern-rehearsal-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/var/tmp") }
-        let folder: String = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        defer { do { try Files.removeTree(folder) } catch { printError("\(error)") } }
+        let folder: String = Self.rehearsalDirectory
+        let lockDescriptor: Int32 = try createLockedDirectory(folder)
+        defer {
+            do { try Files.removeTree(folder) } catch { printError("\(error)") }
+            close(lockDescriptor)
+        }
         let local: RestoreCommand = try fetched(into: folder)
         try printRehearsal(try await local.plan(in: folder), in: folder)
     }
