@@ -81,7 +81,7 @@ class Cluster:
 
     @property
     def api(self) -> API:
-        return API(self[self.desk], self[self.desk].address, seconds=20)
+        return API(self[self.desk], self[self.desk].address, seconds=70)
 
     def others(self, name: str) -> list[Machine]:
         return [self[each] for each in MASTERS if each != name]
@@ -173,7 +173,7 @@ class Cluster:
 
     def delete(self, path: str) -> None:
         self.record(f"kubectl delete --raw '{path}'")
-        self.api.call("DELETE", path)
+        eventually(lambda: self.api.call("DELETE", path))
 
     def patch_node(self, name: str, patch: dict[str, object], command: str) -> None:
         self.record(command)

@@ -25,18 +25,23 @@ def workload(name: str, replicas: int, pod: Object, container: Object) -> Object
     }
 
 
+def create(api: API, path: str, item: Object) -> None:
+    if item["metadata"]["name"] not in api.named(path):
+        api.call("POST", path, item)
+
+
 def deploy(api: API) -> None:
     apps = "/apis/apps/v1/namespaces/default"
-    api.call("POST", f"{apps}/deployments", workload("web", REPLICAS, {"terminationGracePeriodSeconds": 1}, {}))
+    create(api, f"{apps}/deployments", workload("web", REPLICAS, {"terminationGracePeriodSeconds": 1}, {}))
     service = {"selector": {"app": "web"}, "ports": [{"port": 8080}]}
-    api.call("POST", f"{CORE}/services", {"metadata": {"name": "web"}, "spec": service})
+    create(api, f"{CORE}/services", {"metadata": {"name": "web"}, "spec": service})
     pod = {
         "nodeSelector": {"tern.local/fencing": "true"},
         "terminationGracePeriodSeconds": 5,
         "volumes": [{"name": "data", "hostPath": {"path": "/shared"}}],
     }
     writer = {"command": ["/bin/busybox", "sh", "-c", BEAT], "volumeMounts": [{"name": "data", "mountPath": "/data"}]}
-    api.call("POST", f"{apps}/statefulsets", workload("db", 1, pod, writer))
+    create(api, f"{apps}/statefulsets", workload("db", 1, pod, writer))
 
 
 class Clients:

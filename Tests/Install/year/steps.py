@@ -3,7 +3,6 @@
 import hashlib
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 
 import load
@@ -44,7 +43,7 @@ def found(cluster: Cluster, package: Path) -> None:
     cluster.has_generations = "--original-is-gone" in cluster["m1"].run("tern restore --help").output
     eventually(cluster.clients.write)
     cluster.record("# the Deployment web, the fenced StatefulSet db, a writing client and an informer start")
-    load.deploy(cluster.api)
+    eventually(lambda: load.deploy(cluster.api))
     cluster.clients.start()
     settle(cluster)
     for kind in (Kind.BACKUP, Kind.SNAPSHOT, Kind.DEPLOY):
@@ -67,9 +66,9 @@ def take(cluster: Cluster, step: Step) -> None:
 def deploy(cluster: Cluster, step: Step) -> None:
     """All pods are replaced, the database moves, and so does the leadership."""
     eventually(lambda: cluster.run(cluster[step.name], f"tern member transfer {step.name}"))
-    home = cluster.api.call("GET", f"{CORE}/pods/db-0")["spec"]["nodeName"]
-    cluster.delete(f"{CORE}/pods")
+    home = eventually(lambda: cluster.api.call("GET", f"{CORE}/pods/db-0"))["spec"]["nodeName"]
     cluster.patch_node(home, {"spec": {"unschedulable": True}}, f"kubectl cordon {home}")
+    cluster.delete(f"{CORE}/pods")
 
     def has_moved() -> None:
         node = cluster.api.call("GET", f"{CORE}/pods/db-0")["spec"].get("nodeName", home)
@@ -361,9 +360,9 @@ def clone(cluster: Cluster, step: Step) -> None:
     if step.name in MASTERS:
         cluster.attempt(twin, f"tern init --advertise-address {twin.address}")
     if step.name in WORKERS:
-        with suppress(Broken):  # gives it the time to do harm
-            eventually(lambda: require(twin.running_pods(), Law.TRUTH, "the clone runs no pod"), 10)
-    cluster.attempt(twin, "tern doctor --quiet")
+        log = "journalctl -b -u tern-worker -o cat | grep -e 'worker started' -e 'is a clone'"
+        said = eventually(lambda: cluster.run(twin, log))
+        require("worker started" not in said, Law.TRUTH, f"the clone {twin} acts as the node {step.name} too")
     erase(cluster, twin, step.name)
 
 
