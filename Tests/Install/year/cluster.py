@@ -104,6 +104,8 @@ class Cluster:
     def run(self, machine: Machine, command: str, done: str = "") -> str:
         """`done` matches a refusal which says that the work is done already."""
         result = self.attempt(machine, command)
+        if not result.ok and "is not ready; repeat" in result.output:
+            result = self.attempt(machine, command)
         if not result.ok and (request := re.search(r"run 'kubectl delete csr (\S+)' first", result.output)):
             self.delete(f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{request[1]}")
             result = self.attempt(machine, command)

@@ -344,7 +344,7 @@ def rollback(cluster: Cluster, step: Step) -> None:
             cluster.run(machine, f"rm -rf {STORE}.forked; mv {STORE} {STORE}.forked; systemctl start tern-master")
     # The manual says that fenced pods do not wait here.
     settle(cluster, counts_writers=False)
-    cluster.beats_judged = len(beats())
+    cluster.beats_judged, cluster.snapshot = len(beats()), None
 
 
 def has_forked(master: Machine) -> bool:
