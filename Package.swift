@@ -249,7 +249,7 @@ let package = Package(
                 Health Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
-        module("Sources/Worker/Network", uses: "API CLinux Logging"),
+        module("Sources/Worker/Network", uses: "API CLinux System Logging"),
         module("Sources/Worker/DNSServer", uses: "API NetDNS NetPlaces Logging NIOCore NIOPosix"),
         module(
             "Sources/Worker/Worker",
@@ -349,7 +349,7 @@ let package = Package(
                 API APIServer KVCore KVDisk KVEtcd KVReplica Kinds NetDNS NetGRPC NetPKI Objects Protobuf Raft Logging
                 NIOCore NIOEmbedded NIOPosix
                 """),
-        tests("DurabilityTests", uses: "NetGRPC Protobuf TestDisk TestSupport Worker NIOCore NIOPosix")
+        tests("DurabilityTests", uses: "LocalHosts NetGRPC Protobuf TestDisk TestSupport Worker NIOCore NIOPosix")
     ],
     swiftLanguageModes: [.v6]
 )

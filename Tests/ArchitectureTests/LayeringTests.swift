@@ -80,7 +80,7 @@ func imports(_ text: String) -> Set<String> {
             ]
         ),
         ("Sources/Worker/Proxy", ["API", "CLinux", "Network"]),
-        ("Sources/Worker/Network", ["API", "CLinux"]),
+        ("Sources/Worker/Network", ["API", "CLinux", "System"]),
         ("Sources/Worker/DNSServer", ["API", "NetDNS", "NetPlaces"]),
         ("Sources/Worker/CRI", ["API", "NetGRPC", "Protobuf"]),
         ("Sources/Worker/Pods", ["CRI", "API", "System"]),

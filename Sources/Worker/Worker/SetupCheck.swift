@@ -1,5 +1,5 @@
 // Compares the machine with what the worker has set up in the network, repairs what differs, and reports what it cannot
-// repair. While no program changes rules or addresses, a round reads only a counter and a few kernel settings.
+// repair. While no program changes rules or addresses, a round reads only a counter, a folder and some settings.
 import API
 import Logging
 import Network
@@ -19,6 +19,7 @@ final class SetupCheck {
     private var generation: UInt32?
     /// nil if the addresses must be read in any case.
     private var addressLosses: LinkLossMonitor?
+    private var podWires: PodWires?
 
     init(_ parts: NetworkUpkeep) { self.parts = parts }
 
@@ -29,6 +30,7 @@ final class SetupCheck {
         }
         attempt("the nftables tables", repairTables)
         attempt(Self.addresses, repairAddresses)
+        if parts.configuration.overlay != .foreign { attempt(Self.podRoutes, repairPodWires) }
         attempt(Self.cniFile) { if try parts.network.repairConfigurationFile() { parts.board.repaired(Self.cniFile) } }
         for difference in settingDifferences {
             attempt(difference.part) {
@@ -44,6 +46,13 @@ final class SetupCheck {
 
     private static let addresses = "the addresses of the Services kubernetes and kube-dns"
     private static let cniFile = "the CNI configuration"
+    private static let podRoutes: String = "the routes to this node's pods"
+
+    private func repairPodWires() throws {
+        let wires: PodWires = try podWires ?? PodWires()
+        podWires = wires
+        if try wires.repair() { parts.board.repaired(Self.podRoutes) }
+    }
 
     private func repairTables() throws {
         let reader = try self.reader ?? RuleReader()
