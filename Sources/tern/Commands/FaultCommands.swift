@@ -23,16 +23,13 @@ struct KillCommand: ParsableCommand {
         commandName: "kill",
         abstract: "Kill every process of a host with SIGKILL; `tern start` brings it back with its data.")
     @OptionGroup var host: HostArgument
-    @Flag(help: "As in a power cut: its peers see silence, and it loses its rules, devices and connections.")
+    @Flag(help: "As in a power cut: its peers see silence, and it loses unsynced data, rules and devices.")
     var power = false
 
     func run() throws {
         let process = try host.process()
         guard process.pid != nil else { throw CommandFailure("\(process.host.name) does not run") }
-        // `Switch` is the bridge that connects the hosts. This sets the host's link to it down.
-        if power { try Switch(layout: process.layout).setPort(process.host, up: false) }
-        process.kill()
-        if power { try HostKernelState(layout: process.layout, host: process.host).erase() }
+        if power { try process.cutPower() } else { process.kill() }
     }
 }
 

@@ -72,12 +72,30 @@ struct HostProcess {
         try outerProcess.record(pid)
     }
 
-    /// Kills the host at once, like a power cut. Its disk keeps the data that was written.
+    /// Kills the host at once. Its disk keeps the data that was written.
     func kill() {
         if let plain { return plain.kill() }
         if let pid { Glibc.kill(pid, SIGKILL) }
         killLeftovers()
         unlink(layout.pidFile(host.name))
+    }
+
+    /// Silences and kills the host, and takes what only its kernel had: unsynced data, rules, devices and connections.
+    func cutPower() throws {
+        try Switch(layout: layout).setPort(host, up: false)
+        try setFrozen(true)
+        // The end of the host unmounts its overlays, which syncs the disk. So the data is looked for before.
+        let data: String = layout.data(host)
+        let unsynced = Result { try UnsyncedData.isKnown(below: data) ? UnsyncedData(below: data) : nil }
+        // With cgroup v1, a frozen process dies only when it is thawed.
+        for pid in cgroupFolders.flatMap(processes(below:)) { Glibc.kill(pid, SIGKILL) }
+        try setFrozen(false)
+        kill()
+        try HostKernelState(layout: layout, host: host).erase()
+        guard let lost = try unsynced.get()?.lose() else {
+            return printError("\(host.name) keeps its unsynced data, because \(data) is on neither ext4 nor XFS")
+        }
+        printLine("\(host.name) has lost unsynced data in \(lost.count) of its files")
     }
 
     /// Asks the host to stop gracefully, and kills it after `graceSeconds`.
