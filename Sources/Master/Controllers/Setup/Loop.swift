@@ -17,8 +17,7 @@ package final class Loop: Sendable {
         var leader: ActingLeader?
         /// Incremented at each leadership change. Results and timers of an earlier term are ignored.
         var term = 0
-        /// The time at which each delayed key is due, in milliseconds of the monotonic clock.
-        var timers: [String: Int64] = [:]
+        var timers: KeyTimers = KeyTimers()
         /// Queue metrics across all terms.
         var statistics = WorkQueueStatistics()
 
@@ -30,6 +29,9 @@ package final class Loop: Sendable {
             return key
         }
     }
+
+    /// A timer's task sleeps in steps of this length, so that it ends soon after its timer or its term.
+    private static let sleepMillisecondsMax: Int64 = 300_000
 
     package let name: String
     /// False if `--controllers` switches the loop off.
@@ -128,6 +130,18 @@ package final class Loop: Sendable {
         // The write may still commit. A plan that does not see it could create or delete a second pod.
         if result.failures.contains(where: \.isOutcomeUnknown) { await leader.waitForPendingWrites(caches.copies) }
         finish(key, result, term)
+        sweepTimers(term)
+    }
+
+    private func sweepTimers(_ term: Int) {
+        let now: Int64 = MonotonicClock.milliseconds
+        guard state.withLock({ $0.term == term && $0.timers.beginSweep(now: now) }) else { return }
+        let existing: Set<String> = Set(initialKeys())
+        state.withLock { state in
+            guard state.term == term else { return }
+            for key in state.timers.sweep(existing: existing) { state.add(key) }
+            startWorkers(&state)
+        }
     }
 
     private func finish(_ key: String, _ result: ReconcileResult, _ term: Int) {
@@ -148,13 +162,17 @@ package final class Loop: Sendable {
     /// Schedules a key for later. Each key has one timer, and the earliest time wins.
     private func scheduleRequeue(_ key: String, _ milliseconds: Int64, _ state: inout State, _ term: Int) {
         let due = MonotonicClock.milliseconds &+ milliseconds
-        if let scheduled = state.timers[key], scheduled <= due { return }
-        state.timers[key] = due
+        guard state.timers.set(key, due: due) else { return }
         Task {
-            do { try await Task.sleep(for: .milliseconds(milliseconds)) } catch { return }
+            var left: Int64 = milliseconds
+            repeat {
+                let step: Int64 = min(left, Self.sleepMillisecondsMax)
+                do { try await Task.sleep(for: .milliseconds(step)) } catch { return }
+                left = step == left ? 0 : due &- MonotonicClock.milliseconds
+            } while left > 0 && self.state.withLock({ $0.term == term && $0.timers.has(key, due: due) })
             self.state.withLock { state in
-                guard state.term == term, state.timers[key] == due else { return }
-                state.timers[key] = nil
+                guard state.term == term, state.timers.has(key, due: due) else { return }
+                state.timers.remove(key)
                 state.add(key)
                 self.startWorkers(&state)
             }
