@@ -16,15 +16,16 @@ import Testing
         await alone.stop()
     }
 
-    @Test func `a master whose store has no room is not ready, says why, and lives`() async throws {
+    @Test func `a master whose store has no room stays ready for deletions, and says so on request`() async throws {
         let server = try await TestServer(store: { $0.stateBytesMax = 200_000 })
-        #expect(try server.curl("GET", "/readyz?verbose").body.contains("[+]storage-space ok"))
+        #expect(try server.curl("GET", "/readyz/storage-space").status == 200)
         let configMaps = "/api/v1/namespaces/default/configmaps"
         let large = "{\"metadata\":{\"name\":\"large\"},\"data\":{\"a\":\"\(String(repeating: "x", count: 300_000))\"}}"
         #expect(try server.curl("POST", configMaps, body: large).status == 201)
-        let answer = try server.curl("GET", "/readyz")
+        #expect(try server.curl("GET", "/readyz").status == 200)
+        let answer = try server.curl("GET", "/readyz/storage-space")
         #expect(answer.status == 500)
-        #expect(answer.body.contains("[-]storage-space failed: writes that need room are refused"))
+        #expect(answer.body.contains("storage-space failed: writes that need room are refused"))
         #expect(try server.curl("GET", "/readyz/storage-space").body.contains("nearly full"))
         #expect(try server.curl("GET", "/readyz?exclude=storage-space").status == 200)
         #expect(try server.curl("GET", "/livez").status == 200)
@@ -37,7 +38,7 @@ import Testing
         let ofProcess = results.split(separator: "\n").filter { $0.hasPrefix("process_") }
         #expect(ofProcess.map { String($0.prefix { $0 != " " }) } == ["process_start_time_seconds"])
         #expect(try server.curl("DELETE", "\(configMaps)/large").status == 200)
-        #expect(try server.curl("GET", "/readyz").status == 200)
+        #expect(try server.curl("GET", "/readyz/storage-space").status == 200)
         await server.stop()
     }
 

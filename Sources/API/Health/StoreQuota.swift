@@ -10,7 +10,8 @@ package struct StoreQuota: Sendable {
 
     /// What this master could hold.
     package let ownBytes: Int64
-    private var others: [String: Int64] = [:]
+    /// What the other masters could hold, by name.
+    package private(set) var others: [String: Int64] = [:]
 
     /// `chosenBytes` is the operator's choice, and `memoryBytes` the most that this process may get.
     package init(chosenBytes: Int64?, memoryBytes: Int64?) {

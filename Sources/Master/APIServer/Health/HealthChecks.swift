@@ -27,10 +27,11 @@ struct HealthChecks: Sendable {
     /// The checks of each endpoint, under kube-apiserver's names. `ping` fails by giving no answer.
     private static let checks: [String: [String]] = [
         "livez": ["ping"], "healthz": ["ping", "etcd"],
-        "readyz": ["ping", "etcd", "etcd-readiness", "storage-space", "informer-sync", "shutdown"]
+        "readyz": ["ping", "etcd", "etcd-readiness", "informer-sync", "shutdown"]
     ]
     /// Probes that were written for kube-apiserver may name these on any endpoint. `log` is another name for `ping`.
-    private static let alwaysKnownChecks: [String] = ["log", "etcd"]
+    /// `storage-space` runs only by its own path. As with etcd's NOSPACE, a full store is ready: it takes deletions.
+    private static let alwaysKnownChecks: [String] = ["log", "etcd", "storage-space"]
     /// The checks that need a ReadIndex.
     private static let storeChecks: Set<String> = ["etcd", "etcd-readiness", "informer-sync"]
     private static let unsyncedReason: String = "this master has not caught up with the cluster's state yet"
@@ -71,7 +72,7 @@ struct HealthChecks: Sendable {
             if problem != nil, confirmer.revision == nil || store.isQuarantined {
                 failed["informer-sync"] = Self.unsyncedReason
             }
-            if root == "readyz", store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
+            if store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
             failed = failed.filter { selected.contains($0.key) }
             sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
         }

@@ -1,5 +1,5 @@
 // Keeps this master's verdict current (decision 0053). Each round asks the other masters for their status, reads what
-// has changed in the Nodes, and lets `Judgement` decide. It writes nothing, and readers never wait for a round.
+// has changed in the Nodes, and lets `Judgement` decide. It writes no object, and readers never wait for a round.
 import API
 import Health
 import KVCore
@@ -55,6 +55,7 @@ final class HealthWatch: Sendable {
     private let logger: Logger
     private let cgroups: [String] = MemoryRoom.groups(HealthWatch.kernelFile("/proc/self/cgroup") ?? "")
     private let quota: StoreQuota
+    private let quotaFile: QuotaFile
     private let createdAt: Double = Timestamp.nowSeconds()
     private let state: Mutex<State> = Mutex(State())
     private let task: RestartableTask = RestartableTask()
@@ -64,7 +65,10 @@ final class HealthWatch: Sendable {
         _ logger: Logger
     ) throws {
         (self.replica, self.peers, self.logger) = (replica, peers, logger)
-        quota = StoreQuota(chosenBytes: Int64(replica.configuration.stateBytesMax), memoryBytes: nil)
+        quotaFile = QuotaFile(path: "\(configuration.dataDirectory)/quotas.json", logger: logger)
+        var quota = StoreQuota(chosenBytes: Int64(replica.configuration.stateBytesMax), memoryBytes: nil)
+        quota.hear(quotaFile.read())
+        self.quota = quota
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
         addressFilter = KubeletAddressFilter(configuration)
         isInSafeMode = configuration.isInSafeMode
@@ -149,6 +153,7 @@ final class HealthWatch: Sendable {
         onChange: @escaping @Sendable (Verdict) -> Void
     ) {
         export(to: metrics)
+        replica.limitState(toBytes: Int(quota.bytes))
         task.begin { [self] in
             var memory = Memory(quota: quota, onChange: onChange)
             while !Task.isCancelled {
@@ -180,7 +185,7 @@ final class HealthWatch: Sendable {
         let unreached: [String] = memory.silent.filter { ports[$0] != .open }.sorted()
         let room: Int64? = MemoryRoom.bytes(groups: cgroups, read: Self.kernelFile)
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
-        followQuota(of: members.filter { $0.id != status.id }, answers, &memory.quota)
+        if !members.isEmpty { followQuota(of: members.filter { $0.id != status.id }, answers, &memory.quota) }
         answers[status.name] = ownStatus()
         memory.nodes.update(from: replica.view())
         let now: HealthTime = Self.now
@@ -201,12 +206,13 @@ final class HealthWatch: Sendable {
 
     /// Gives the store the smallest quota of all masters.
     private func followQuota(of others: [ReplicaMember], _ answers: [String: JSON], _ quota: inout StoreQuota) {
-        let before: Int64 = quota.bytes
+        let before: StoreQuota = quota
         let told: [(String, Int64?)] = others.map { member in
             (member.name, answers[member.name]?[MasterVitals.field].map { MasterVitals($0).quotaBytes })
         }
         quota.hear(Dictionary(told) { first, _ in first })
-        guard quota.bytes != before else { return }
+        if quota.others != before.others { quotaFile.write(quota) }
+        guard quota.bytes != before.bytes else { return }
         replica.limitState(toBytes: Int(quota.bytes))
         logger.notice("the store's quota follows the smallest master", metadata: ["bytes": "\(quota.bytes)"])
     }

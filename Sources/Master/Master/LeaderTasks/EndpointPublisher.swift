@@ -15,7 +15,7 @@ struct EndpointPublisher: Sendable {
     /// An unchanged list is compared with the stored objects once in so many rounds, in case a user has edited them.
     /// While every master is listed, ready and linked, the rounds between do nothing.
     private static let roundsPerRepair: Int = 5
-    /// A master with a full store or a stuck controller still answers requests.
+    /// A master with a stuck controller still answers requests. Earlier releases also fail on a full store.
     private static let probeTarget: String = "/readyz?exclude=storage-space&exclude=loops"
 
     let bootstrap: Bootstrap
