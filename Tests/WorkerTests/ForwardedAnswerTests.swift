@@ -97,7 +97,9 @@ struct ForwardedAnswerTests {
                 == nil)
         let question = DNSQuestion(name: try #require(DNSName("a.org")), type: DNSType.a)
         for length in 0..<bytes.count - 11 {
-            #expect(ForwardedAnswer(decoding: Array(bytes[..<length]), to: question) == nil)
+            // The header and the question have 23 bytes.
+            let answer = ForwardedAnswer(decoding: Array(bytes[..<length]), to: question)
+            #expect(answer?.isTruncated == (length < 23 ? nil : true))
         }
         var generator = SystemRandomNumberGenerator()
         for _ in 0..<20_000 {

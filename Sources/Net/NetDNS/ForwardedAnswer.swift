@@ -29,6 +29,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
     private let records: [(section: Int, record: RawRecord)]
     /// The offset in `bytes` at which the question ends and the records begin.
     private let questionEnd: Int
+    private let questionType: UInt16
 
     package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
     package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
@@ -38,6 +39,26 @@ package struct ForwardedAnswer: Hashable, Sendable {
 
     /// Decodes an upstream response; nil if it does not answer this question.
     package init?(decoding message: [UInt8], to question: DNSQuestion) {
+        guard let answer = Self(whole: message, question) ?? Self.withoutRecords(message, question) else { return nil }
+        self = answer
+    }
+
+    /// What a client can still use of a faulty response, so that it does not wait for a time-out. One with unreadable
+    /// records counts as truncated, and the client asks again over TCP. An error need not repeat the question.
+    private static func withoutRecords(_ message: [UInt8], _ question: DNSQuestion) -> ForwardedAnswer? {
+        guard message.count >= headerBytes else { return nil }
+        var header: [UInt8] = Array(message[..<6]) + [0, 0, 0, 0, 0, 0]
+        if header[4] != 0 || header[5] != 0 {
+            header[2] |= UInt8(DNSFlag.truncated >> 8)
+            return Self(whole: header + message[headerBytes...], question)
+        }
+        guard ![DNSCode.noError, DNSCode.nameError].contains(header[3] & UInt8(DNSFlag.codeMask)) else { return nil }
+        header[5] = 1
+        return Self(whole: header + encodeDNSQuery(id: 0, question)[headerBytes...], question)
+    }
+
+    private init?(whole message: [UInt8], _ question: DNSQuestion) {
+        questionType = question.type
         do {
             var reader = DNSReader(message)
             _ = try reader.u16()  // The ID.
@@ -78,7 +99,11 @@ package struct ForwardedAnswer: Hashable, Sendable {
         if code == DNSCode.serverFailure { return Self.failureSeconds }
         guard code == DNSCode.noError || code == DNSCode.nameError else { return 0 }
         let shortestTTL = records.map(\.record.ttl).min() ?? 0
-        if records.contains(where: { $0.section == Section.answer }) { return min(shortestTTL, Self.secondsMax) }
+        // Aliases alone do not answer a question for another type.
+        let isAnswered: Bool = records.contains {
+            $0.section == Section.answer && ($0.record.type == questionType || questionType == DNSType.any)
+        }
+        if isAnswered, code == DNSCode.noError { return min(shortestTTL, Self.secondsMax) }
         // A negative answer is cached only with a SOA record, whose last four bytes limit the time.
         let soaEntry = records.first(where: { $0.section == Section.authority && $0.record.type == DNSType.soa })
         guard let soa = soaEntry?.record, soa.data.count >= 4 else { return 0 }
