@@ -192,7 +192,9 @@ struct KubeletSettingsTests {
         #expect(TimeText.microText(1_500_000) == "1970-01-01T00:00:00.001500Z")
     }
 
-    @Test(arguments: ["nginx", "nginx:1.2", "tern.local/web:1", "r.io:5000/a/b@sha256:abc"])
+    @Test(arguments: [
+        "nginx", "nginx:1.2", "tern.local/web:1", "r.io:5000/a/b@sha256:" + String(repeating: "a", count: 64)
+    ])
     func `a valid image name is accepted`(name: String) {
         #expect(ImageName.isValid(name))
     }

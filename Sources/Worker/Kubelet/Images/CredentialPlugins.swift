@@ -51,8 +51,8 @@ package final class CredentialPlugins: Sendable {
     private func query(_ plugin: CredentialPluginSettings, _ image: String) async throws -> JSON {
         let now = Clock.steady()
         let registry = String(image.prefix { $0 != "/" })
-        // The cache key for each `cacheKeyType` that a plugin may return.
-        let keys = ["Image": image, "Registry": registry, "Global": "*"]
+        // The cache key for each `cacheKeyType` that a plugin may return, the most specific first.
+        let keys: KeyValuePairs<String, String> = ["Image": image, "Registry": registry, "Global": "*"]
         let cached = cache.withLock { cache -> Entry? in
             for (kind, key) in keys {
                 if let entry = cache[[plugin.name, kind, key]], entry.expiresAt > now { return entry }
@@ -74,7 +74,7 @@ package final class CredentialPlugins: Sendable {
         guard response["kind"]?.string == "CredentialProviderResponse",
             response["apiVersion"]?.string == plugin.apiVersion
         else { throw ConfigurationError("the response is not a CredentialProviderResponse of \(plugin.apiVersion)") }
-        guard let kind = response["cacheKeyType"]?.string, let key = keys[kind] else {
+        guard let kind = response["cacheKeyType"]?.string, let key = keys.first(where: { $0.key == kind })?.value else {
             throw ConfigurationError("credential provider plugin did not return a valid cacheKeyType")
         }
         let auth = response["auth"] ?? [:]
