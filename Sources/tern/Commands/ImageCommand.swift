@@ -102,8 +102,15 @@ enum LocalWorkerImages {
         let file = "\(MachineServices.defaultSettingsDirectory)/worker.env"
         let settings = Files.exists(file) ? try ServiceFlags(.worker, file: Files.text(file))?.withKubeletFile() : nil
         let socket = try settings?["--container-runtime-endpoint"].map(socket) ?? Containerd.socket
-        return try Subprocess.run(
+        let output: String = try Subprocess.run(
             ["ctr", "-a", socket, "-n", "k8s.io", "images"] + arguments, timeoutSeconds: ctrTimeoutSeconds)
+        // containerd does not sync what it unpacks. Another runtime's folder is not known, so all disks are synced.
+        if arguments.first == "import" {
+            let folder: String? = socket == Containerd.socket ? settings?["--data-dir"] : nil
+            let place: [String] = folder.map { ["-f", "\($0)/containerd/root"] } ?? []
+            try Subprocess.run(["sync"] + place, timeoutSeconds: ctrTimeoutSeconds)
+        }
+        return output
     }
 
     /// Returns the socket path of an external containerd. Throws for other runtimes, which `ctr` cannot manage.
@@ -156,8 +163,10 @@ struct HostImages {
             + arguments
         // Opens the archive outside the host and passes it on standard input, because the host's overlay file system
         // may show an older file of that name, or none. In the shell, `$0` is the archive and `$@` the command.
+        // containerd does not sync what it unpacks.
         if arguments.first == "import", let archive = command.popLast() {
-            command = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + command
+            let script: String = #"data=$1; shift; "$@" - < "$0" && sync -f "$data""#
+            command = ["sh", "-c", script, archive, layout.data(host)] + command
         }
         return try Subprocess.run(command, timeoutSeconds: LocalWorkerImages.ctrTimeoutSeconds)
     }

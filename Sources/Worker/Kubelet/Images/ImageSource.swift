@@ -3,6 +3,7 @@
 import API
 import CRI
 import Logging
+import NodeHost
 import PodStorage
 import Pods
 import Synchronization
@@ -170,6 +171,7 @@ package final class ImageSource: Sendable {
         if case .success(let result) = outcome {
             do throws(RuntimeError) {
                 if let image = try await runtime.image(result.reference) {
+                    if !imagesBefore.contains(image.id) { await syncImages() }
                     recordAccess(image.id, name, result.login, isNew: isUnrecorded(image.id, of: repository))
                 }
             } catch {
@@ -186,6 +188,16 @@ package final class ImageSource: Sendable {
             }
         }
         return outcome
+    }
+
+    private func syncImages() async {
+        do {
+            for folder in try await runtime.imageFilesystems().map(\.mountpoint) {
+                try await TimedFileOperation.run("sync", folder) { try ImageDisk.sync(folder) }
+            }
+        } catch {
+            logger.warning("failed to sync a pulled image; a power cut may damage it", metadata: ["error": "\(error)"])
+        }
     }
 
     /// Returns the IDs of all images on the node. If the runtime does not respond, every image counts as already

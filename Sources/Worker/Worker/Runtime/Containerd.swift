@@ -93,6 +93,7 @@ package struct Containerd: Sendable {
         let arguments: [String] = ["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import", imageArchive]
         try await TimedFileOperation.run("import", imageArchive) {
             _ = try Subprocess.run(arguments, timeoutSeconds: Self.importSecondsMax)
+            try ImageDisk.sync("\(dataDirectory)/containerd/root")
         }
     }
 
