@@ -245,6 +245,8 @@ extension APIServer {
                 metrics.storageObjects.set(
                     Double(view.count(.prefix(Key(StoreKey.prefix(resource))))), [resource.groupResource])
             }
+            let schema = catalogue.current.schema
+            metrics.keepOnly(stored: Set(storedResources.map(\.groupResource))) { schema.resource($0) != nil }
             metrics.inFlight.set(Double(accountLimits.reads.total), ["readOnly"])
             metrics.inFlight.set(Double(accountLimits.writes.total), ["mutating"])
         }

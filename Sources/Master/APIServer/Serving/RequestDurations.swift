@@ -20,6 +20,7 @@ final class RequestDurations: Sendable {
         var seconds = 0.0
     }
     private let totalDuration: MetricFamily
+    private let sliDuration: MetricFamily
     private let corrections = Mutex<[[String]: Correction]>([:])
 
     init(_ registry: MetricsRegistry) {
@@ -27,12 +28,12 @@ final class RequestDurations: Sendable {
             "apiserver_request_duration_seconds", help: "Seconds from a request to its answer.",
             labels: ["component", "dry_run", "group", "resource", "scope", "subresource", "verb", "version"],
             buckets: Self.buckets)
-        let sliDuration = registry.histogram(
+        sliDuration = registry.histogram(
             "apiserver_request_sli_duration_seconds",
             help: "Seconds from a request to its answer, without waiting for webhooks and for a seat.",
             labels: ["component", "group", "resource", "scope", "subresource", "verb", "version"],
             buckets: Array(Self.buckets[(Self.mergedBuckets - 1)...]))
-        registry.onCollect { [weak self] in self?.computeSLI(sliDuration) }
+        registry.onCollect { [weak self] in self?.computeSLI() }
     }
 
     /// Records a request's duration and waiting time. `labels` are those of the first metric family, where `dry_run` is
@@ -49,10 +50,19 @@ final class RequestDurations: Sendable {
         }
     }
 
+    /// The labels of all requests so far, as given to `observe`.
+    var observedLabels: [[String]] { totalDuration.histograms.map(\.values) }
+
+    func remove(_ labels: [String]) {
+        totalDuration.remove(labels)
+        corrections.withLock { $0[labels] = nil }
+        sliDuration.remove(labels.enumerated().filter { $0.offset != Self.dryRunLabelIndex }.map(\.element))
+    }
+
     /// The index of the bucket for a duration; nil if it exceeds the last bound.
     private static func bucket(_ seconds: Double) -> Int? { buckets.firstIndex { seconds <= $0 } }
 
-    private func computeSLI(_ sliDuration: MetricFamily) {
+    private func computeSLI() {
         // Reads the corrections before the histogram, so that every correction's request is already in the histogram.
         let corrections = corrections.withLock { $0 }
         var sums: [[String]: (buckets: [Int64], seconds: Double, count: UInt64)] = [:]

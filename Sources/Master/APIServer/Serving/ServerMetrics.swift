@@ -18,6 +18,8 @@ final class ServerMetrics: Sendable {
     let watchEvents: MetricFamily
     private let terminations: MetricFamily
     private let certificates: MetricFamily
+    /// The resources that `storageObjects` has.
+    private let counted: Mutex<Set<String>> = Mutex([])
 
     init(_ registry: MetricsRegistry) {
         self.registry = registry
@@ -51,6 +53,26 @@ final class ServerMetrics: Sendable {
 
     /// Records the expiry of a client certificate, in seconds since 1970.
     func recordCertificateExpiry(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
+
+    /// Removes the series of resources that are gone, such as those of a deleted CustomResourceDefinition.
+    func keepOnly(stored: Set<String>, isServed: (GroupVersionResource) -> Bool) {
+        counted.withLock { counted in
+            for resource in counted.subtracting(stored) { storageObjects.remove([resource]) }
+            counted = stored
+        }
+        for labels in durations.observedLabels {
+            let (group, resource, version) = (labels[2], labels[3], labels[7])
+            guard !resource.isEmpty, !isServed(GroupVersionResource(group, version, resource)) else { continue }
+            let withoutDryRun: [String] = [labels[0]] + labels[2...]
+            // A watch that is still open will change its series once more.
+            guard longRunning.value(withoutDryRun) == 0 else { continue }
+            durations.remove(labels)
+            for family in [responseSizes, longRunning] { family.remove(withoutDryRun) }
+            for status in 100..<600 { requests.remove(["\(status)"] + labels) }
+            terminations.remove(["429"] + withoutDryRun)
+            if watchEvents.value([group, resource, version]) > 0 { watchEvents.remove([group, resource, version]) }
+        }
+    }
 
     fileprivate func recordIfThrottled(_ status: Int, _ labels: [String]) {
         if status == 429 { terminations.add(1, ["\(status)"] + labels) }
