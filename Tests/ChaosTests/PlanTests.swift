@@ -40,6 +40,14 @@ import Testing
         #expect(rounds.allSatisfy { $0.count { $0.kind.usesWire } < 2 })
     }
 
+    @Test func `a pulled cable strikes alone, and a worker loses one part at a time`() throws {
+        var plan = try #require(FaultPlan(words: ["all"], seed: 3))
+        let joined = (0..<2000).map { _ in plan.next().map(\.kind) }.filter { $0.count == 2 }
+        #expect(joined.contains { $0[1].breaksPart })
+        #expect(!joined.contains { $0[0].breaksPart && $0[1].breaksPart })
+        #expect(!joined.joined().contains { $0.needsPublicNetwork })
+    }
+
     @Test func `leadership is not moved while no majority may be left`() throws {
         var plan = try #require(FaultPlan(words: ["all"], seed: 640_400))
         let moves = (0..<2000).map { _ in plan.next() }.filter { $0.count == 2 && $0[1].kind == .leadership }

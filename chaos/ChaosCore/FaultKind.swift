@@ -9,6 +9,13 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case hungDisk = "hung-disk"
     case fullDisk = "full-disk"
     case corrupt, clock, certificate, member, runtime
+    case forwarding, device, routes, tunnel
+    case flushedRules = "flushed-rules"
+    case staleRules = "stale-rules"
+    case hungRuntime = "hung-runtime"
+    case sandboxImage = "sandbox-image"
+    case clusterCable = "cluster-cable"
+    case publicCable = "public-cable"
 
     /// For `chaos --help`.
     package var summary: String {
@@ -34,6 +41,16 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .certificate: "the node's certificate has expired"
         case .member: "a master is removed from the cluster and added again without data"
         case .runtime: "the container runtime is killed"
+        case .forwarding: "the kernel's forwarding is switched off"
+        case .device: "the tunnel's device is deleted"
+        case .routes: "the routes to all pods are deleted"
+        case .tunnel: "a firewall drops the packets from the tunnel"
+        case .flushedRules: "the worker's nftables tables are deleted"
+        case .staleRules: "the rules for Services are replaced by outdated ones"
+        case .hungRuntime: "the container runtime hangs"
+        case .sandboxImage: "the sandbox image is removed"
+        case .clusterCable: "a worker with two networks loses the cluster's"
+        case .publicCable: "a worker with two networks loses that of the load balancer"
         }
     }
 
@@ -47,7 +64,10 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .leadership: [.leader]
         case .partition, .slowDisk, .longSyncs, .clock: [.leader, .follower, .master, .masters]
         case .fullDisk, .hungDisk, .corrupt, .member: [.follower, .leader, .master]
-        case .certificate, .runtime: [.worker, .workers]
+        case .certificate, .runtime, .forwarding, .device, .routes, .tunnel, .flushedRules, .staleRules, .hungRuntime,
+            .sandboxImage:
+            [.worker, .workers]
+        case .clusterCable, .publicCable: [.holder, .worker]
         }
     }
 
@@ -55,11 +75,23 @@ package enum FaultKind: String, CaseIterable, Sendable {
     package var stopsHost: Bool {
         switch self {
         case .kill, .power, .pause, .isolate, .deaf, .mute, .partition, .corrupt, .member, .certificate, .fullDisk,
-            .hungDisk:
+            .hungDisk, .clusterCable:
             true
         case .restart, .leadership, .loss, .delay, .far, .slowDisk, .longSyncs, .clock, .runtime: false
+        case .forwarding, .device, .routes, .tunnel, .flushedRules, .staleRules, .hungRuntime, .sandboxImage,
+            .publicCable:
+            false
         }
     }
+
+    /// It breaks one part of a running worker. A second such fault might not find its part.
+    package var breaksPart: Bool {
+        [.runtime, .hungRuntime, .sandboxImage, .forwarding, .device, .routes, .flushedRules, .staleRules]
+            .contains(self)
+    }
+
+    /// The workers need a second network. The other worker must take over, so no random fault joins it.
+    package var needsPublicNetwork: Bool { [.clusterCable, .publicCable].contains(self) }
 
     /// The master's store must stand on a small disk of its own.
     package var needsDisk: Bool { freezesDisk || [.power, .fullDisk].contains(self) }
@@ -73,6 +105,10 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .slowDisk, .fullDisk, .clock, .certificate: 4000
         // Longer than a node's grace period.
         case .far, .longSyncs, .hungDisk: 12_000
+        // Longer than the verdict may stay ok.
+        case .tunnel: 25_000
+        // Longer than the worker waits before it replaces the runtime.
+        case .hungRuntime: 45_000
         default: 0
         }
     }
@@ -81,15 +117,17 @@ package enum FaultKind: String, CaseIterable, Sendable {
     package var usesWire: Bool { [.loss, .delay, .far].contains(self) }
 
     /// It acts on processes inside its hosts, which must run.
-    package var actsInside: Bool { [.restart, .runtime, .clock].contains(self) || freezesDisk }
+    package var actsInside: Bool { [.restart, .clock].contains(self) || breaksPart || freezesDisk }
 }
 
 /// Which hosts a fault strikes. They are found when it strikes.
 package enum Role: String, CaseIterable, Sendable {
     case leader, follower, master, masters, worker, workers, all, balancer
+    /// The worker that has the load balancer's address.
+    case holder
 
     /// Pods on the hosts, or the way to them, are affected.
-    package var hasWorkers: Bool { [.worker, .workers, .all].contains(self) }
+    package var hasWorkers: Bool { [.worker, .workers, .all, .holder].contains(self) }
     package var hasSeveralMasters: Bool { [.masters, .all].contains(self) }
 }
 
@@ -231,6 +269,8 @@ package struct FaultPlan: Sendable {
             if other == .leadership, first.mayStopCluster { return false }
 
             if first.kind.freezesDisk, other.freezesDisk { return false }
+            if first.kind.breaksPart, other.breaksPart { return false }
+            if first.kind.needsPublicNetwork || other.needsPublicNetwork { return false }
             return !other.stopsHost && other != first.kind && !(other.usesWire && first.kind.usesWire)
         }
         guard round % 4 == 3, let second = deck.lastIndex(where: { fits($0.kind) }) else { return [first] }

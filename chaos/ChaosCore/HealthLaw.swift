@@ -10,11 +10,14 @@ package struct HealthLaw: Sendable {
         case api
         /// A request to a Service, through the port of this node.
         case application(node: String)
+        /// A request to a load balancer on the workers' second network.
+        case loadBalancer
 
         package var description: String {
             switch self {
             case .api: "writes to the API"
             case .application(let node): "requests to the application through \(node)"
+            case .loadBalancer: "requests to the load balancer"
             }
         }
     }

@@ -57,6 +57,10 @@ struct ChaosRun: Sendable {
             "apiVersion": "v1", "kind": "Namespace", "metadata": ["name": .string(WorkSite.namespace)]
         ]
         try await client.createIfMissing(.namespaces, namespace: nil, namespace)
+        if cluster.publicClient != nil {
+            try await Deployments.prepareWeb(client)
+            try await PublicNetwork(cluster: cluster).connect(client, namespace: WorkSite.namespace)
+        }
         let site = WorkSite(cluster: cluster, journal: journal, writers: settings.writers)
         let workloads = try settings.workloads.map { try $0.make(site) }
         for workload in workloads { try await workload.prepare() }
@@ -125,6 +129,7 @@ struct PreparedHosts: Sendable {
     ) async throws -> DevelopmentCluster {
         var cluster = cluster
         cluster.hasOwnClocks = kinds.contains(.clock)
+        if kinds.contains(where: \.needsPublicNetwork) { try cluster.addPublicClient() }
         let needsDisks = kinds.contains(where: \.needsDisk) && SmallDisk.isPossible
         guard needsDisks || cluster.hasOwnClocks else { return cluster }
         say("masters are restarted, with disks and clocks that can be faulted")
@@ -143,6 +148,7 @@ struct PreparedHosts: Sendable {
 
     /// Undoes `prepare`, also after a run that failed half-way.
     func restore(_ kinds: Set<FaultKind>) async throws {
+        if kinds.contains(where: \.needsPublicNetwork) { try await PublicNetwork(cluster: cluster).removeDevices() }
         for master in DevelopmentCluster.masters {
             let disk = SmallDisk(cluster: cluster, master: master)
             if disk.isMounted {

@@ -81,6 +81,7 @@ struct FaultRounds: Sendable {
             return masters.filter { $0 != leader }.randomElement(using: &generator).map { [$0] } ?? []
         case .master: return masters.randomElement(using: &generator).map { [$0] } ?? []
         case .worker: return workers.randomElement(using: &generator).map { [$0] } ?? []
+        case .holder: return [try await PublicNetwork(cluster: cluster).holder()]
         case .masters: return masters
         case .workers: return workers
         case .all: return masters + workers

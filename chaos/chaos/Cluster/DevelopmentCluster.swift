@@ -26,6 +26,8 @@ struct DevelopmentCluster: Sendable {
     private let hash: String
     /// Masters that are started from now on have clocks of their own.
     var hasOwnClocks = false
+    /// A client of the load balancer; nil if the run has no `PublicNetwork`.
+    private(set) var publicClient: RESTClient?
 
     init() throws {
         folder = FileManager.default.currentDirectoryPath
@@ -61,6 +63,10 @@ struct DevelopmentCluster: Sendable {
     /// A client of this port of each worker, without TLS.
     func workerClients(port: Int) throws -> [(node: String, client: RESTClient)] {
         try switchClients(Self.workers) { "http://\($0):\(port)" }.map { (node: $0.name, client: $0.client) }
+    }
+
+    mutating func addPublicClient() throws {
+        publicClient = try switchClients([Self.workers[0]]) { _ in "http://\(PublicNetwork.address):80" }[0].client
     }
 
     /// The clients' thread is in the switch's network, from which the hosts are reached.
@@ -138,7 +144,7 @@ struct DevelopmentCluster: Sendable {
         ["nsenter", "--net=\(networkPath(name))", "--"] + words
     }
 
-    private func networkPath(_ name: String) -> String { "/run/netns/tern-\(hash)-\(name)" }
+    func networkPath(_ name: String) -> String { "/run/netns/tern-\(hash)-\(name)" }
 
     // MARK: state
 

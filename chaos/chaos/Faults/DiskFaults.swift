@@ -3,7 +3,7 @@ import ChaosCore
 import Glibc
 import Worker
 
-/// Silence on the network, then death; a master's disk loses what was not synced.
+/// Silence on the network, then death; the disk loses what was not synced.
 struct PowerCut: Fault {
     let site: FaultSite
     init(_ site: FaultSite) { self.site = site }

@@ -3,7 +3,6 @@
 import ChaosCore
 
 protocol Fault: Sendable {
-    init(_ site: FaultSite)
     func strike() async throws
     func heal() async throws
 }
@@ -49,6 +48,16 @@ extension FaultKind {
         case .certificate: ExpiredCertificate(site)
         case .member: MemberChange(site)
         case .runtime: RuntimeKill(site)
+        case .forwarding: DamagedWorker(site, .forwarding)
+        case .device: DamagedWorker(site, .device)
+        case .routes: DamagedWorker(site, .routes)
+        case .flushedRules: DamagedWorker(site, .flushedRules)
+        case .staleRules: DamagedWorker(site, .staleRules)
+        case .sandboxImage: DamagedWorker(site, .sandboxImage)
+        case .tunnel: BlockedTunnel(site)
+        case .hungRuntime: RuntimeHang(site)
+        case .clusterCable: PulledCable(site: site) { $0 }
+        case .publicCable: PulledCable(site: site) { PublicNetwork.port($0) }
         }
     }
 }

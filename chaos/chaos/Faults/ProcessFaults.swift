@@ -94,7 +94,7 @@ struct LeadershipMove: Fault {
 }
 
 /// Signals the processes with this name inside a host, where no other host's processes are seen.
-private func signalScript(_ name: String, _ signal: String) -> String {
+func signalScript(_ name: String, _ signal: String) -> String {
     """
     found=; for p in /proc/[0-9]*; do
       [ "$(cat $p/comm 2>/dev/null)" = \(name) ] && kill -\(signal) ${p#/proc/} && found=1

@@ -67,6 +67,10 @@ final class Verdicts: Workload {
             for (node, client) in state.withLock({ $0.applications }) {
                 tasks.addTask { await self.repeatProbe(.application(node: node)) { await Self.isServed(client) } }
             }
+            if site.cluster.publicClient != nil {
+                let network = PublicNetwork(cluster: site.cluster)
+                tasks.addTask { await self.repeatProbe(.loadBalancer) { await network.isServed() } }
+            }
             tasks.addTask { while await pause(Self.intervalMilliseconds) { await self.askMasters() } }
         }
     }
