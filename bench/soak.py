@@ -7,12 +7,15 @@ that a single swing does not count.
 """
 import argparse
 import contextlib
+import hashlib
 import http.client
 import itertools
 import json
 import os
 import re
+import select
 import signal
+import ssl
 import statistics
 import subprocess
 import sys
@@ -29,6 +32,9 @@ Sample = dict[tuple[str, str], float]
 HOSTS: list[str] = ["m1", "m2", "m3", "w1", "w2"]
 WARM_UP_ROUNDS: int = 2
 ROUNDS_MIN: int = 6
+# A churn is given up after so many failed rounds.
+ERRORS_MAX: int = 3
+COMMAND_SECONDS_MAX: int = 600
 # The growth that passes, on a master and on a worker. A master keeps Events and the store's history for a while, and a
 # worker fills containerd's log and its rotated copy.
 ALLOWANCES: dict[str, tuple[int, int]] = {
@@ -36,8 +42,13 @@ ALLOWANCES: dict[str, tuple[int, int]] = {
     "descriptors": (12, 12),
     "threads": (6, 6),
     "metric series": (200, 100),
+    "series of deleted objects": (10, 30),
     "disk kB": (128_000, 10_000),
 }
+
+
+class CommandError(Exception):
+    """A command has failed, or the cluster is not whole."""
 
 
 class Cluster:
@@ -48,9 +59,10 @@ class Cluster:
 
     def run(self, *command: str, text: str = "") -> str:
         done = subprocess.run(
-            command, cwd=self.folder, env=self.environment, input=text, capture_output=True, text=True, check=False)
+            command, cwd=self.folder, env=self.environment, input=text, capture_output=True, text=True, check=False,
+            timeout=COMMAND_SECONDS_MAX)
         if done.returncode:
-            raise SystemExit(f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
+            raise CommandError(f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
         return done.stdout
 
     def up(self) -> None:
@@ -69,12 +81,33 @@ class Cluster:
         command = ["kubectl", *arguments]
         with subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True) as child:
             try:
-                line = child.stdout.readline() if child.stdout else ""
+                output = child.stdout
+                line = output.readline() if output and select.select([output], [], [], COMMAND_SECONDS_MAX)[0] else ""
                 if not line:
-                    raise SystemExit(f"kubectl {' '.join(arguments)} has ended without output")
+                    raise CommandError(f"kubectl {' '.join(arguments)} gives no output")
                 yield line
             finally:
                 child.kill()
+
+    @contextlib.contextmanager
+    def request(self, path: str, body: Object | None = None) -> Iterator[http.client.HTTPResponse]:
+        """Gives a response on a connection of its own, and breaks that off afterwards. It costs less than kubectl."""
+        state = self.folder / ".tern"
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.load_verify_locations(state / "pki/ca.crt")
+        tls.load_cert_chain(state / "pki/admin.crt", state / "pki/admin.key")
+        port = int((state / "port").read_text())
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, timeout=120, context=tls)) as connection:
+            text = json.dumps(body) if body else None
+            connection.request("POST" if body else "GET", path, text, {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
+                raise CommandError(f"{path}: status {response.status}: {response.read(2000)!r}")
+            yield response
+
+    def read(self, path: str, body: Object | None = None) -> str:
+        with self.request(path, body) as response:
+            return response.read().decode()
 
     def names(self, count: int) -> list[str]:
         return [f"soak{next(self.numbers)}" for _ in range(count)]
@@ -95,8 +128,15 @@ class Cluster:
                     if words[1:2] in (["master"], ["worker"]) and str(self.folder / ".tern" / host) in words:
                         found[host] = process
         if len(found) < len(HOSTS):
-            raise SystemExit(f"only these hosts run: {' '.join(sorted(found))}")
+            raise CommandError(f"only these hosts run: {' '.join(sorted(found))}")
         return found
+
+    def cpu_seconds(self) -> float:
+        """The processor time of the hosts with their pods, and of this script with its commands."""
+        root, hosts = Path("/sys/fs/cgroup"), f"tern-{hashlib.sha256(bytes(self.folder)).hexdigest()[:6]}-*"
+        version1 = sum(int(file.read_text()) / 1e9 for file in root.glob(f"cpuacct/{hosts}/cpuacct.usage"))
+        version2 = sum(int(file.read_text().split()[1]) / 1e6 for file in root.glob(f"{hosts}/cpu.stat"))
+        return version1 + version2 + sum(os.times()[:4])
 
     def metrics(self, host: str, process: Path) -> str:
         if host.startswith("m"):
@@ -104,11 +144,11 @@ class Cluster:
                 "nsenter", f"--net={process}/ns/net", "kubectl", "--server=https://127.0.0.1:6443", "get",
                 "--raw=/metrics")
         paths = ["metrics", "metrics/cadvisor", "metrics/probes"]
-        return "".join(self.kubectl("get", f"--raw=/api/v1/nodes/{host}/proxy/{path}") for path in paths)
+        return "".join(self.read(f"/api/v1/nodes/{host}/proxy/{path}") for path in paths)
 
     def sample(self, processes: dict[str, Path]) -> Sample:
         if self.processes() != processes:
-            raise SystemExit("a master or worker has restarted")
+            raise CommandError("a master or worker has restarted")
         sample: Sample = {}
         for host, process in processes.items():
             status = dict(re.findall(r"^(\w+):\s+(\d+)", (process / "status").read_text(), re.MULTILINE))
@@ -116,7 +156,10 @@ class Cluster:
             sample[host, "threads"] = int(status["Threads"])
             sample[host, "descriptors"] = len(os.listdir(process / "fd"))
             lines = self.metrics(host, process).splitlines()
-            sample[host, "metric series"] = sum(not line.startswith("#") for line in lines)
+            # A histogram counts once. Otherwise a master's first request of some kind would look like 60 new series.
+            series = [line for line in lines if not re.match(r"#|\w+_(bucket|sum)\b", line)]
+            sample[host, "metric series"] = len(series)
+            sample[host, "series of deleted objects"] = sum(bool(re.search(r"soak\d", line)) for line in series)
             sample[host, "disk kB"] = disk_kilobytes(self.folder / ".tern" / host)
         return sample
 
@@ -145,10 +188,10 @@ def start_target(cluster: Cluster) -> None:
     container = {
         "name": "c", "image": "tern.local/tools:1",
         "command": ["sh", "-c", "echo started; echo ok > /www/index.html; exec httpd -f -p 8080 -h /www"],
-        "readinessProbe": {"httpGet": {"port": 8080}, "periodSeconds": 1, "timeoutSeconds": 30},
-        "livenessProbe": {"exec": {"command": ["true"]}, "periodSeconds": 2, "timeoutSeconds": 30},
+        "readinessProbe": {"httpGet": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 30},
+        "livenessProbe": {"exec": {"command": ["true"]}, "periodSeconds": 20, "timeoutSeconds": 30},
     }
-    pod = make("v1", "Pod", "web", spec={"containers": [container]})
+    pod = make("v1", "Pod", "web", spec={"containers": [container], "tolerations": [{"operator": "Exists"}]})
     pod["metadata"]["labels"] = {"app": "web"}
     service = make("v1", "Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 8080}]})
     cluster.kubectl("wait", "--for=create", "serviceaccount/default", "--timeout=5m")
@@ -165,7 +208,7 @@ def repeat(count: int, *arguments: str) -> Callable[[Cluster], None]:
 
 def pods(cluster: Cluster) -> None:
     data = {"a": "x" * 100_000}
-    for name in cluster.names(4):
+    for name in cluster.names(2):
         sources = [{"configMapRef": {"name": name}}, {"secretRef": {"name": name}}]
         objects = [make("v1", "ConfigMap", name, data=data), make("v1", "Secret", name, stringData=data)]
         cluster.come_and_go([job(name, suspend=False, envFrom=sources), *objects], "Complete")
@@ -177,7 +220,7 @@ def definitions(cluster: Cluster) -> None:
         names = {"plural": f"{name}s", "kind": name.title()}
         spec = {"group": "soak.example", "scope": "Cluster", "names": names, "versions": [version]}
         objects = [make("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{name}s.soak.example", spec=spec)]
-        cluster.kubectl("create", objects=objects)
+        cluster.kubectl("create", "--validate=false", objects=objects)
         cluster.kubectl("wait", "--for=condition=Established", "--timeout=5m", objects=objects)
         cluster.kubectl("get", f"--raw=/apis/soak.example/v1/{name}s")
         cluster.kubectl("delete", objects=objects)
@@ -202,20 +245,26 @@ def services(cluster: Cluster) -> None:
 
 
 def tokens(cluster: Cluster) -> None:
-    for name in cluster.names(15):
-        cluster.kubectl("create", "token", "default", f"--audience={name}")
+    for name in cluster.names(50):
+        request = make("authentication.k8s.io/v1", "TokenRequest", "default", spec={"audiences": [name]})
+        cluster.read("/api/v1/namespaces/default/serviceaccounts/default/token", request)
 
 
 def watches(cluster: Cluster) -> None:
-    for name in cluster.names(15):
-        with cluster.stream("get", f"--raw=/api/v1/pods?watch=1&labelSelector=app!={name}"):
-            pass
+    for name in cluster.names(50):
+        with cluster.request(f"/api/v1/pods?watch=1&labelSelector=app!={name}") as response:
+            response.readline()
 
 
 def logs(cluster: Cluster) -> None:
-    for _ in range(15):
-        with cluster.stream("logs", "--follow", "web"):
-            pass
+    for _ in range(40):
+        with cluster.request("/api/v1/namespaces/default/pods/web/log?follow=1") as response:
+            response.readline()
+
+
+def proxy(cluster: Cluster) -> None:
+    for _ in range(40):
+        cluster.read("/api/v1/namespaces/default/pods/web:8080/proxy/")
 
 
 def forwards(cluster: Cluster) -> None:
@@ -246,7 +295,7 @@ CHURNS: dict[str, Callable[[Cluster], None]] = {
     "logs": logs,
     "forwards": forwards,
     "traffic": repeat(1, "exec", "web", "--", "sh", "-c", TRAFFIC),
-    "proxy": repeat(15, "get", "--raw=/api/v1/namespaces/default/pods/web:8080/proxy/"),
+    "proxy": proxy,
 }
 
 
@@ -255,18 +304,51 @@ def growth(values: list[float]) -> float:
     return statistics.median(slopes) * (len(values) - 1)
 
 
-def soak(cluster: Cluster, name: str, seconds: float) -> list[str]:
-    """Runs one churn, prints its row, and returns what has grown."""
-    processes = cluster.processes()
+class Pace:
+    """Keeps the mean use of processors below a limit, by pauses."""
+
+    def __init__(self, cluster: Cluster, cores_max: float) -> None:
+        self.cluster, self.cores_max = cluster, cores_max
+        self.began, self.cpu_before = time.monotonic(), cluster.cpu_seconds()
+
+    def cores(self) -> float:
+        return (self.cluster.cpu_seconds() - self.cpu_before) / (time.monotonic() - self.began)
+
+    def pause(self, deadline: float) -> None:
+        while time.monotonic() < deadline and self.cores() > self.cores_max:
+            time.sleep(1)
+
+
+def rounds(cluster: Cluster, name: str, seconds: float, pace: Pace) -> tuple[list[Sample], list[str]]:
+    """Repeats one churn, and returns its samples and errors."""
+    processes: dict[str, Path] = {}
     samples: list[Sample] = []
-    deadline = time.monotonic() + seconds
-    while len(samples) < WARM_UP_ROUNDS + ROUNDS_MIN or time.monotonic() < deadline:
-        CHURNS[name](cluster)
-        samples.append(cluster.sample(processes))
+    errors: list[str] = []
+    deadline, least = time.monotonic() + seconds, WARM_UP_ROUNDS + ROUNDS_MIN
+    while len(errors) < ERRORS_MAX and (len(samples) < least or time.monotonic() < deadline):
+        began = time.monotonic()
+        try:
+            processes = processes or cluster.processes()
+            CHURNS[name](cluster)
+            samples.append(cluster.sample(processes))
+        except (CommandError, OSError, subprocess.TimeoutExpired, http.client.HTTPException) as error:
+            errors.append(f"{name}: {error}")
+            time.sleep(10)
+        # The pause has an end, because an idle cluster may already use more than the limit.
+        pace.pause(began + seconds / least)
+    return samples, errors
+
+
+def soak(cluster: Cluster, name: str, seconds: float, pace: Pace) -> list[str]:
+    """Runs one churn, prints its row, and returns its errors and what has grown."""
+    samples, errors = rounds(cluster, name, seconds, pace)
+    if len(samples) < WARM_UP_ROUNDS + ROUNDS_MIN:
+        print(f"| {name} | failed |{' |' * len(ALLOWANCES)}", flush=True)
+        return errors
     grown = {key: growth([sample[key] for sample in samples[WARM_UP_ROUNDS:]]) for key in samples[0]}
     cells = [str(round(max(grown[host, measure] for host in HOSTS))) for measure in ALLOWANCES]
     print(f"| {name} | {len(samples) - WARM_UP_ROUNDS} | {' | '.join(cells)} |", flush=True)
-    return [
+    return errors + [
         f"{name}: {measure} of {host} grew by {amount:.0f}" for (host, measure), amount in grown.items()
         if amount > ALLOWANCES[measure][0 if host.startswith("m") else 1]
     ]
@@ -284,6 +366,9 @@ def main() -> None:
     parser.add_argument(
         "--minutes", type=float, default=20,
         help=f"for all churns together; each makes at least {WARM_UP_ROUNDS + ROUNDS_MIN} rounds (default: 20)")
+    parser.add_argument(
+        "--cores", type=float, default=float("inf"),
+        help="pause between rounds while the cluster and this script have used more cores on average")
     options = parser.parse_args()
     if os.geteuid():
         raise SystemExit("root is needed for the cluster's hosts: run this with sudo")
@@ -299,10 +384,17 @@ def main() -> None:
         print("The largest growth of any host, after the warm-up:\n")
         print(f"| churn | rounds | {' | '.join(ALLOWANCES)} |\n{'|---' * (len(ALLOWANCES) + 2)}|", flush=True)
         seconds = 60 * options.minutes / len(options.churns)
-        failures = [failure for name in options.churns for failure in soak(cluster, name, seconds)]
-    if failures:
-        raise SystemExit("\n".join(failures))
+        pace, failures = Pace(cluster, options.cores), 0
+        for name in options.churns:
+            for failure in soak(cluster, name, seconds, pace):
+                print(f"FAILED {failure}", file=sys.stderr, flush=True)
+                failures += 1
+        print(f"\n{(time.monotonic() - pace.began) / 60:.0f} minutes, {pace.cores():.2f} cores, {failures} failures")
+    sys.exit(1 if failures else 0)
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except (CommandError, subprocess.TimeoutExpired) as failed:
+        sys.exit(str(failed))
