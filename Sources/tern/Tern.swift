@@ -34,7 +34,7 @@ struct Tern: AsyncParsableCommand {
                 subcommands: [
                     UpCommand.self, DownCommand.self, KillCommand.self, StartCommand.self, RestartCommand.self,
                     PauseCommand.self, ResumeCommand.self, IsolateCommand.self, HealCommand.self, HostCommand.self,
-                    SimCommand.self, GatewayCommand.self
+                    TimedFaultCommand.self, TestCommand.self, SimCommand.self, GatewayCommand.self
                 ])
         ])
 
@@ -72,20 +72,9 @@ struct Tern: AsyncParsableCommand {
         guard arguments.first == KVCommand.configuration.commandName else { return arguments }
         let flags: EtcdFlags
         do throws(EtcdFlagError) {
-            flags = try EtcdFlags(arguments: Array(arguments.dropFirst()), environment: environment())
+            flags = try EtcdFlags(arguments: Array(arguments.dropFirst()), environment: processEnvironment())
         } catch { throw ValidationError("\(error)") }
         for warning in flags.warnings { printError("warning: \(warning)") }
         return Array(arguments.prefix(1)) + flags.arguments
-    }
-
-    private static func environment() -> [String: String] {
-        var variables: [String: String] = [:]
-        var next = environ
-        while let entry = next.pointee {
-            let parts = String(cString: entry).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }
-            next += 1
-        }
-        return variables
     }
 }

@@ -100,6 +100,10 @@ func imports(_ text: String) -> Set<String> {
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
+        (
+            "chaos/TestCluster",
+            ["API", "APIClient", "ChaosCore", "LocalHosts", "NetBalancer", "NetHTTP", "NetPKI", "System", "Worker"]
+        ),
         ("chaos/LocalHosts", ["API", "CLinux", "Operations", "System", "Worker"]),
         ("chaos/ChaosCore", []),
         ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP"])
@@ -112,7 +116,7 @@ func imports(_ text: String) -> Set<String> {
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
         "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
-        "LocalHosts", "Health", "WhatIf"
+        "LocalHosts", "Health", "WhatIf", "TestCluster"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

@@ -18,6 +18,8 @@ package struct ReportPage: Sendable {
         }
     }
 
+    /// Lines of text at the end of the page, which the reader can unfold.
+    package var logs: [(title: String, lines: [String], isOpen: Bool)] = []
     private let record: RunRecord
     private let summary: Summary?
     private static let findingsShownMax = 20
@@ -48,7 +50,7 @@ package struct ReportPage: Sendable {
             <h2>Checks</h2>
             \(checks)
             <h2>Faults</h2>
-            \(strikes)
+            \(strikes)\(foldedLogs)
             </main>
             </body>
             </html>
@@ -188,6 +190,13 @@ package struct ReportPage: Sendable {
             \(rows.joined(separator: "\n"))
             </table></div>
             """
+    }
+
+    private var foldedLogs: String {
+        logs.map { log in
+            "<details\(log.isOpen ? " open" : "")><summary>\(Self.escape(log.title))</summary>"
+                + "<pre class=\"scroll\">\(Self.escape(log.lines.joined(separator: "\n")))</pre></details>"
+        }.joined(separator: "\n")
     }
 
     // MARK: text

@@ -112,7 +112,7 @@ struct DrillCommand: AsyncParsableCommand {
     }
 
     /// Leaves the file as it is, because the drill may not take place.
-    private static func requireWritable(_ path: String) throws {
+    static func requireWritable(_ path: String) throws {
         guard !Files.isDirectory(path) else { throw FileError("write", path, EISDIR) }
         let folder: String = path.utf8.contains(UInt8(ascii: "/")) ? Files.parent(of: path) + "/" : "."
         guard Glibc.access(Files.exists(path) ? path : folder, W_OK) == 0 else { throw FileError("write", path) }

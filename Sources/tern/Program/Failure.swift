@@ -15,6 +15,17 @@ func currentDirectory() -> String {
     return String(cString: path)
 }
 
+func processEnvironment() -> [String: String] {
+    var variables: [String: String] = [:]
+    var next = environ
+    while let entry = next.pointee {
+        let parts = String(cString: entry).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }
+        next += 1
+    }
+    return variables
+}
+
 /// The path of this executable.
 func executablePath() -> String {
     var buffer = [CChar](repeating: 0, count: 4096)

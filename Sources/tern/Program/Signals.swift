@@ -54,6 +54,19 @@ enum Signals {
         }
     }
 
+    /// Runs `work`, and cancels it at the first signal, so that it can clean up. A second signal ends the process.
+    static func cancelling<Value: Sendable>(_ work: @escaping @Sendable () async throws -> Value) async throws -> Value
+    {
+        installHandlers()
+        let task = Task { try await work() }
+        Task {
+            await wait()
+            for number in [SIGINT, SIGTERM] { signal(number, SIG_DFL) }
+            task.cancel()
+        }
+        return try await task.value
+    }
+
     /// Carries the continuation through the C pointer argument of `pthread_create`.
     private final class Box: Sendable {
         let continuation: CheckedContinuation<Void, Never>

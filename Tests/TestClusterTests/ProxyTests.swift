@@ -1,0 +1,74 @@
+// What the proxy reads from requests and watches, and what faults do to them.
+import API
+import ChaosCore
+import NIOCore
+import TestCluster
+import Testing
+
+@Suite struct ProxyTests {
+    private let create: APICall = APICall(method: "POST", path: "/api/v1/namespaces/a/pods")
+
+    @Test(arguments: [
+        ("/api/v1/namespaces/a/finalize", "update namespaces a (finalize)"),
+        ("/apis/apps/v1/namespaces/a/deployments/b/scale", "update deployments.apps a/b (scale)"),
+        ("/api/v1/nodes/w1", "update nodes w1")
+    ])
+    func `a path names its object`(_ path: String, _ text: String) {
+        #expect(APICall(method: "PUT", path: path).description == text)
+    }
+
+    @Test func `only a request that stores an object is work`() {
+        #expect(create.isWork)
+        #expect(!APICall(method: "POST", path: "/api/v1/nodes") { $0 == "dryRun" ? "All" : nil }.isWork)
+        for path in ["/api/v1/namespaces/a/events", "/apis/authentication.k8s.io/v1/tokenreviews", "/apis", ""] {
+            #expect(!APICall(method: "POST", path: path).isWork)
+        }
+    }
+
+    @Test func `a GET of any path is no work`() {
+        let pieces = ["v1", "watch", "namespaces", "status", "pods", "", "é"]
+        var generator = SeededGenerator(seed: 64)
+        for turn in 0..<1000 {
+            let parts = [turn % 2 == 0 ? "/api" : "/apis"] + pieces.shuffled(using: &generator).prefix(turn % 7)
+            #expect(!APICall(method: "GET", path: parts.joined(separator: "/")).isWork)
+        }
+    }
+
+    @Test func `a repeated creation gets its reply, and a fault loses eight at most`() {
+        var faults = Interference(seed: 1)
+        _ = faults.begin(.lostReply)
+        let lost: [Bool] = (0..<40).map { number in
+            let metadata: JSON = ["generateName": .string("\(number / 2)-"), "name": .string("\(number)")]
+            return faults.losesReply(to: create, object: ["metadata": metadata])
+        }
+        #expect(lost == (0..<40).map { $0 < 16 && $0.isMultiple(of: 2) })
+    }
+
+    @Test func `an outage refuses requests until it ends`() {
+        var faults = Interference(seed: 1)
+        _ = faults.begin(.outage)
+        let during = [faults.treat(create), faults.treat(create)]
+        faults.end(.outage)
+        let after = faults.treat(create)
+        #expect(!during.contains(.pass) && after == .pass)
+    }
+
+    @Test(arguments: [WatchFrames.Encoding.json, .protobuf])
+    func `a watch in any chunks is passed on in whole events`(_ encoding: WatchFrames.Encoding) {
+        var generator = SeededGenerator(seed: 64)
+        var (all, ends): ([UInt8], [Int]) = ([], [0])
+        for _ in 0..<200 {
+            let body = [UInt8](repeating: 65, count: .random(in: 0...30, using: &generator))
+            all += encoding == .json ? body + [10] : [0, 0, 0, UInt8(body.count)] + body
+            ends.append(all.count)
+        }
+        var (frames, passed, fed) = (WatchFrames(encoding), [UInt8](), 0)
+        while fed < all.count {
+            let chunk = all[fed...].prefix(.random(in: 0...50, using: &generator))
+            fed += chunk.count
+            if let events = frames.take(ByteBuffer(bytes: chunk)) { passed += events.readableBytesView }
+            #expect(passed.count == ends.last { $0 <= fed })
+        }
+        #expect(passed == all)
+    }
+}

@@ -1,0 +1,73 @@
+// The temporary directory of a test, through which its processes are found. A shell outside the test's session waits
+// for the end of a pipe and then sweeps, so that nothing stays even after SIGKILL.
+import Glibc
+import LocalHosts
+import System
+
+package struct TestDirectory: Sendable {
+    /// Names the directory in the environment of the user's programs.
+    package static let variable: String = "TERN_TEST_DIR"
+    private static let prefix: String = "tern-test-"
+    package let path: String
+
+    /// The masters have their pid files here too.
+    var pidFiles: String { "\(path)/.tern/run" }
+    var controlPortFile: String { "\(path)/control-port" }
+    var programs: String { "\(path)/bin" }
+
+    /// Throws unless `path` is the directory of a test.
+    package init(existing path: String) throws {
+        self.path = path
+        guard Files.lastComponent(path).hasPrefix(Self.prefix), Files.readLink("\(programs)/tern") != nil else {
+            throw TestObstacle("\(path) is not the directory of a running test")
+        }
+    }
+
+    /// `program` is this executable, whose `test sweep PATH` calls `remove`.
+    package init(in parent: String, program: String) throws {
+        var template = Array("\(Files.realPath(parent) ?? parent)/\(Self.prefix)XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else { throw FileError("create a directory in", parent) }
+        path = String(decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        for folder in [programs, pidFiles] { try Files.makeDirectory(folder) }
+        try Files.link(program, at: "\(programs)/tern")
+        var ends: [Int32] = [0, 0]
+        guard pipe(&ends) == 0 else { throw FileError("create", "a pipe") }
+        defer { close(ends[0]) }
+        let script = #"trap '' HUP INT TERM; read -r _ <&3; [ ! -d "$1" ] || exec "$0" test sweep "$1""#
+        _ = try Subprocess.launch(["sh", "-c", script, program, path], environment: [:], log: nil, keeping: [ends[0]])
+    }
+
+    /// Kills the process groups that the test has started, and the processes that left them but kept `variable`.
+    func endProcesses() {
+        for name in Files.names(in: pidFiles) {
+            let program = SupervisedProgram(pidFile: "\(pidFiles)/\(name)")
+            let pid = program.pid
+            program.kill()
+            if let pid { _ = Subprocess.hasEnded(pid) }
+        }
+        for _ in 0..<100 {
+            let strays = Files.names(in: "/proc").compactMap { pid_t($0) }.filter(isMarked)
+            if strays.isEmpty { return }
+            for pid in strays { kill(pid, SIGKILL) }
+            usleep(20_000)
+        }
+    }
+
+    /// The environment of another user's process cannot be read.
+    private func isMarked(_ pid: pid_t) -> Bool {
+        let mark = "\(Self.variable)=\(path)"
+        do {
+            return try (Files.read("/proc/\(pid)/environ") + [0]).withUnsafeBytes { bytes in
+                guard var entry = bytes.baseAddress?.assumingMemoryBound(to: CChar.self) else { return false }
+                let end = entry + bytes.count
+                while entry < end, strcmp(entry, mark) != 0 { entry += strlen(entry) + 1 }
+                return entry < end
+            }
+        } catch { return false }
+    }
+
+    package func remove() throws {
+        endProcesses()
+        try Files.removeTree(path)
+    }
+}

@@ -1,0 +1,99 @@
+// The life of a pod without containers: what its node reports next. It follows from the pod and the time alone, so a
+// node that returns needs no memory. No I/O.
+import API
+
+package struct SimulatedPod {
+    enum Stage: Equatable {
+        case running
+        case ended(code: Int64)
+        /// Its containers have ended, and its policy restarts them.
+        case crashing
+        case misconfigured
+    }
+
+    static let secondsAnnotation: String = "tern.local/run-seconds"
+    static let codeAnnotation: String = "tern.local/exit-code"
+    let pod: JSON
+    /// Seconds since 1970.
+    let now: Double
+
+    package init(pod: JSON, now: Double) { (self.pod, self.now) = (pod, now) }
+
+    var hasEnded: Bool { ["Succeeded", "Failed"].contains(pod["status", "phase"]?.string) }
+    private var time: JSON { .string(Timestamp.text(now)) }
+    private var startTime: JSON { pod["status", "startTime"]?.string.map { .string($0) } ?? time }
+
+    var stage: Stage {
+        let policy = pod["spec", "restartPolicy"]?.string ?? "Always"
+        // A server ends in order on SIGTERM, and a task is cut short by it.
+        if pod.isBeingDeleted { return .ended(code: policy == "Always" ? 0 : 143) }
+        let (length, exit) = (pod.annotations[Self.secondsAnnotation], pod.annotations[Self.codeAnnotation])
+        guard let seconds = UInt32(length ?? "1"), let code = UInt8(exit ?? "0") else { return .misconfigured }
+        guard policy != "Always" || length != nil || exit != nil,
+            let started = pod["status", "startTime"]?.string.flatMap(Timestamp.parse), now >= started + Double(seconds)
+        else { return .running }
+        return policy == "Never" || (policy == "OnFailure" && code == 0) ? .ended(code: Int64(code)) : .crashing
+    }
+
+    /// The status that the pod should have now.
+    package func status(address: String) -> JSON {
+        var status = pod["status"] ?? [:]
+        if hasEnded { return status }
+        let stage = stage
+        switch stage {
+        case .running, .crashing: status["phase"] = "Running"
+        case .ended(let code): status["phase"] = code == 0 ? "Succeeded" : "Failed"
+        case .misconfigured: status["phase"] = "Pending"
+        }
+        status["startTime"] = startTime
+        status["podIP"] = .string(address)
+        status["podIPs"] = [["ip": .string(address)]]
+        status["conditions"] = .array(conditions(isRunning: stage == .running))
+        status["containerStatuses"] = .array((pod["spec", "containers"]?.elements ?? []).map { report($0, stage) })
+        let initial = (pod["spec", "initContainers"]?.elements ?? []).map {
+            $0["restartPolicy"] == "Always" ? report($0, stage) : report($0, .ended(code: 0), isInitial: true)
+        }
+        if !initial.isEmpty { status["initContainerStatuses"] = .array(initial) }
+        return status
+    }
+
+    private func conditions(isRunning: Bool) -> [JSON] {
+        var conditions = pod["status", "conditions"]?.elements ?? []
+        let areGatesOpen = (pod["spec", "readinessGates"]?.elements ?? []).allSatisfy { gate in
+            conditions.contains { $0["type"] == gate["conditionType"] && $0["status"] == "True" }
+        }
+        let wanted: [(JSON, Bool)] = [
+            ("PodScheduled", true), ("Initialized", true), ("ContainersReady", isRunning),
+            ("Ready", isRunning && areGatesOpen)
+        ]
+        for (type, holds) in wanted {
+            let value: JSON = holds ? "True" : "False"
+            if conditions.contains(where: { $0["type"] == type && $0["status"] == value }) { continue }
+            conditions.removeAll { $0["type"] == type }
+            conditions.append(["type": type, "status": value, "lastTransitionTime": time])
+        }
+        return conditions
+    }
+
+    private func report(_ container: JSON, _ stage: Stage, isInitial: Bool = false) -> JSON {
+        [
+            "name": container["name"] ?? "", "image": container["image"] ?? "", "imageID": "",
+            "ready": .bool(stage == .running || isInitial), "started": .bool(stage == .running),
+            "restartCount": stage == .crashing ? 1 : 0, "state": state(stage, end: isInitial ? startTime : time),
+            "lastState": [:]
+        ]
+    }
+
+    private func state(_ stage: Stage, end: JSON) -> JSON {
+        switch stage {
+        case .running: return ["running": ["startedAt": startTime]]
+        case .crashing: return ["waiting": ["reason": "CrashLoopBackOff"]]
+        case .ended(let code):
+            let reason: JSON = code == 0 ? "Completed" : "Error"
+            return ["terminated": ["exitCode": .int(code), "reason": reason, "startedAt": startTime, "finishedAt": end]]
+        case .misconfigured:
+            let message = "\(Self.secondsAnnotation) must be whole seconds, and \(Self.codeAnnotation) from 0 to 255"
+            return ["waiting": ["reason": "CreateContainerConfigError", "message": .string(message)]]
+        }
+    }
+}

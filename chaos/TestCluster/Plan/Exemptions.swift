@@ -1,0 +1,24 @@
+// The resources and fields that verdicts pass over: `--ignore`. No I/O.
+
+package struct Exemptions: Sendable {
+    private var entries: [(resource: String, field: String?)] = []
+
+    /// Each word is `RESOURCE` or `RESOURCE:FIELD`, as findings print them.
+    package init(_ words: [String]) throws(TestObstacle) {
+        for word in words {
+            let parts = word.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard !parts.contains("") else {
+                throw TestObstacle("'\(word)' is neither RESOURCE nor RESOURCE:FIELD, as in secrets:data.token")
+            }
+            entries.append((parts[0], parts.dropFirst().first))
+        }
+    }
+
+    /// Without `field`, whether the whole resource is exempt. An entry may leave out the resource's group.
+    func covers(_ resource: String, field: String = "") -> Bool {
+        func isWithin(_ name: String, _ outer: String) -> Bool { name == outer || name.hasPrefix(outer + ".") }
+        return entries.contains { entry in
+            isWithin(resource, entry.resource) && (entry.field.map { isWithin(field, $0) } ?? true)
+        }
+    }
+}

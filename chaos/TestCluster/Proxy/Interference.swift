@@ -1,0 +1,66 @@
+// Decides what the API's faults do to each request and watch event of the tested user. No I/O.
+import API
+import ChaosCore
+
+package struct Interference: Sendable {
+    package enum Treatment: Equatable, Sendable {
+        case pass
+        case refuse(StatusError)
+        /// A made-up 409 would not do: a client may rely on the watch event that follows every real conflict.
+        case changeObjectFirst
+    }
+
+    static let lagMilliseconds: ClosedRange<Int> = 3000...4000
+    private let seed: UInt64
+    /// The faults that act now, each with the calls that it has struck.
+    private var active: [APIFault: Set<APICall>] = [:]
+    /// How many requests and watch events have met a fault.
+    private(set) var effects: Int = 0
+
+    package init(seed: UInt64) { self.seed = seed }
+
+    func has(_ fault: APIFault) -> Bool { active[fault] != nil }
+
+    /// Returns false if the fault acts already.
+    package mutating func begin(_ fault: APIFault) -> Bool {
+        guard !has(fault) else { return false }
+        active[fault] = []
+        return true
+    }
+
+    package mutating func end(_ fault: APIFault) { active[fault] = nil }
+
+    package mutating func treat(_ call: APICall) -> Treatment {
+        if has(.outage) { return .refuse(Status.serviceUnavailable("tern test: the API is away")) }
+        if !call.isLease, strikes(.throttle, call) {
+            return .refuse(Status.tooManyRequests("tern test: too many requests", retryAfterSeconds: 1))
+        }
+        let isUpdate = call.isWork && [.update, .patch].contains(call.verb)
+        return isUpdate && strikes(.conflict, call) ? .changeObjectFirst : .pass
+    }
+
+    /// For a write that has changed `object`. Creations with one `generateName` count as attempts of one call.
+    package mutating func losesReply(to call: APICall, object: JSON) -> Bool {
+        var call = call
+        call.name = call.name ?? object["metadata", "generateName"]?.string?.nonEmpty ?? object.name
+        return strikes(.lostReply, call)
+    }
+
+    /// Milliseconds by which an event is late. Each resource has its own lag, so that a client's caches disagree.
+    mutating func lag(of call: APICall) -> Int {
+        guard has(.stale) else { return 0 }
+        effects += 1
+        var generator = SeededGenerator(seed: seed, for: call.resource.groupResource)
+        return Int.random(in: Self.lagMilliseconds, using: &generator)
+    }
+
+    /// A call is struck once, so that its repetition succeeds.
+    private mutating func strikes(_ fault: APIFault, _ call: APICall) -> Bool {
+        guard let struck = active[fault], struck.count < APIFault.requestsMax, !struck.contains(call) else {
+            return false
+        }
+        active[fault]?.insert(call)
+        effects += 1
+        return true
+    }
+}
