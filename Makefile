@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-health test-arm64 lint format flags sim chaos chaos-check bench soak fuzz twin
+.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-health test-example test-arm64 lint format flags sim chaos chaos-check bench soak fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -88,6 +88,10 @@ test-upgrade: ## upgrade a cluster of the oldest supported build under load; com
 test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: OPTIONS=--help
 	$(call program,tern)
 	@sh Tests/Adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
+
+test-example: ## tern test must find each bug of the example operator, and pass the mended one: COUNT=seeds JOBS=n
+	$(call daily,--product tern)
+	@sh examples/operator/check.sh $(programs)/tern $(COUNT)
 
 test-health: ## cause each fault of a list, and check that every signal of health shows it; needs root: WHAT="hung-disk ..." OPTIONS=--help
 	$(call daily,--product tern)

@@ -1,0 +1,128 @@
+"""The little of a Kubernetes client that the example needs: calls, a cache that follows a watch, and an election."""
+
+import base64
+import http.client
+import json
+import os
+import re
+import ssl
+import threading
+import time
+import uuid
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+Object = dict[str, Any]
+
+
+class Refusal(Exception):
+    """The server has answered with an error."""
+
+    def __init__(self, status: Object) -> None:
+        super().__init__(status["message"])
+        self.code: int = status["code"]
+
+
+FAILURES: tuple[type[Exception], ...] = (Refusal, OSError, http.client.HTTPException, json.JSONDecodeError)
+
+
+class Client:
+    """Reads a kubeconfig with one cluster and one certificate, as `tern test` writes it."""
+
+    def __init__(self) -> None:
+        fields = dict(re.findall(r"([\w-]+): (\S+)", Path(os.environ["KUBECONFIG"]).read_text()))
+        pem = {key: base64.b64decode(value).decode() for key, value in fields.items() if key.endswith("-data")}
+        self.server: str = fields["server"].removeprefix("https://")
+        self.tls: ssl.SSLContext = ssl.create_default_context(cadata=pem["certificate-authority-data"])
+        with open(os.memfd_create("identity"), "w") as file:
+            print(pem["client-certificate-data"], pem["client-key-data"], sep="\n", file=file, flush=True)
+            self.tls.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
+
+    def open(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPResponse:
+        connection = http.client.HTTPSConnection(self.server, context=self.tls, timeout=60)
+        form = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
+        response = connection.getresponse()
+        if response.status >= 400:
+            raise Refusal(json.load(response))
+        return response
+
+    def call(self, method: str, path: str, body: Object | None = None, *, accept: int = 0) -> Object:
+        """Returns an empty object if the server refuses with the code `accept`."""
+        try:
+            with self.open(method, path, body) as response:
+                return dict(json.load(response))
+        except Refusal as refusal:
+            if refusal.code != accept:
+                raise
+            return {}
+
+
+class Cache:
+    """The objects of a collection by name, as far as its watch has told."""
+
+    def __init__(self, client: Client, path: str) -> None:
+        self.objects: dict[str, Object] = {}
+        threading.Thread(target=self.run, args=(client, path), daemon=True).start()
+
+    def run(self, client: Client, path: str) -> None:
+        while True:
+            try:
+                self.follow(client, path)
+            except FAILURES as error:
+                print(f"watch: {error}", flush=True)
+            time.sleep(0.5)
+
+    def follow(self, client: Client, path: str) -> None:
+        listed = client.call("GET", path)
+        self.objects = {item["metadata"]["name"]: item for item in listed["items"]}
+        with client.open("GET", f"{path}?watch=1&resourceVersion={listed['metadata']['resourceVersion']}") as lines:
+            for event in map(json.loads, lines):
+                if event["type"] == "ERROR":
+                    raise Refusal(event["object"])
+                name = event["object"]["metadata"]["name"]
+                if event["type"] == "DELETED":
+                    del self.objects[name]
+                else:
+                    self.objects[name] = event["object"]
+
+
+class Election:
+    """Competes for a Lease, and renews it."""
+
+    LEASES: str = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
+    SECONDS: int = 6
+
+    def __init__(self, client: Client, name: str) -> None:
+        self.identity: str = str(uuid.uuid4())
+        self.safe_until: float = 0
+        threading.Thread(target=self.run, args=(client, name), daemon=True).start()
+
+    def leads(self) -> bool:
+        return time.monotonic() < self.safe_until
+
+    def run(self, client: Client, name: str) -> None:
+        while True:
+            try:
+                self.compete(client, name)
+            except FAILURES as error:
+                print(f"election: {error}", flush=True)
+            time.sleep(1)
+
+    def compete(self, client: Client, name: str) -> None:
+        began, now = time.monotonic(), datetime.now(UTC)
+        stamp = now.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        lease = client.call("GET", f"{self.LEASES}/{name}", accept=404)
+        spec = lease.get("spec", {})
+        if spec.get("holderIdentity") != self.identity:
+            age = now - datetime.fromisoformat(spec.get("renewTime", stamp))
+            if age.total_seconds() < spec.get("leaseDurationSeconds", 0):
+                return
+            spec = {"holderIdentity": self.identity, "leaseDurationSeconds": self.SECONDS, "acquireTime": stamp}
+        spec["renewTime"] = stamp
+        if lease:
+            client.call("PUT", f"{self.LEASES}/{name}", lease | {"spec": spec})
+        else:
+            client.call("POST", self.LEASES, {"metadata": {"name": name}, "spec": spec})
+        self.safe_until = began + self.SECONDS * 2 / 3
