@@ -44,6 +44,9 @@ struct FaultableCluster: TestMasters {
     }
 
     func erase() throws {
+        // With its record of the last cluster, the identity would found no other.
+        let record = "\(layout.pki)/cluster"
+        if Files.exists(record) { try Files.remove(record) }
         for path in layout.masters.map(layout.data) + [layout.logs] where Files.exists(path) {
             try Files.removeTree(path)
         }
