@@ -21,11 +21,24 @@ package enum DefinitionNamesPlan {
             for condition in decision.conditions(definition, isTrusted: isTrusted, now: now) {
                 Conditions.set(&conditions, condition)
             }
+            if let approval = approval(of: definition, now: now) { Conditions.set(&conditions, approval) }
             if decision.names == definition.accepted && conditions == definition.conditions { continue }
             let status: JSON = ["acceptedNames": decision.names.patch, "conditions": .array(conditions)]
             changes.append(definition.patch(["status": status], subresource: "status"))
         }
         return changes
+    }
+
+    /// The condition of a definition in a group of the Kubernetes project. Validation has ensured that its annotation
+    /// is a URL or begins with "unapproved".
+    private static func approval(of definition: DefinitionView, now: Int64) -> JSON? {
+        guard [".k8s.io", ".kubernetes.io"].contains(where: { ".\(definition.group)".hasSuffix($0) }),
+            let text = definition.approval
+        else { return nil }
+        let type = "KubernetesAPIApprovalPolicyConformant"
+        return text.hasPrefix("unapproved")
+            ? Conditions.make(type, "False", "UnapprovedAnnotation", "not approved: \(Go.quote(text))", now: now)
+            : Conditions.make(type, "True", "ApprovedAnnotation", "approved in \(text)", now: now)
     }
 
     /// The names that one definition gets, given the accepted names of the `others` in its group.

@@ -48,6 +48,8 @@ package struct DefinitionView: Sendable, Hashable {
     package var storageVersion: String
     /// The `clientConfig` of a conversion webhook.
     package var conversionWebhook: JSON?
+    /// The annotation that definitions in the groups of the Kubernetes project need.
+    var approval: String?
 
     package init(_ json: JSON) {
         target = Target(json)
@@ -59,6 +61,7 @@ package struct DefinitionView: Sendable, Hashable {
         conditions = json["status", "conditions"]?.elements ?? []
         isBeingDeleted = json.isBeingDeleted
         finalizers = json.finalizers
+        approval = json.annotations["api-approved.kubernetes.io"]
         let versions = json["spec", "versions"]?.elements ?? []
         conversionWebhook = json["spec", "conversion", "webhook", "clientConfig"]
         storageVersion = versions.first { $0["storage"] == true }?["name"]?.string ?? ""
