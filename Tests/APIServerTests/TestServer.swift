@@ -176,7 +176,8 @@ final class TestServer: Sendable {
         _ method: String, _ path: String, body: String? = nil, contentType: String = "application/json",
         headers: [String] = [], user: String? = nil, more: [String] = []
     ) throws -> (status: Int, body: String) {
-        var arguments = ["-sS", "-X", method, "-w", "\n%{http_code}", "--max-time", "60"] + more
+        // Under its own name, curl would get indented answers, unlike the clients that it stands for here.
+        var arguments = ["-sS", "-A", "test", "-X", method, "-w", "\n%{http_code}", "--max-time", "60"] + more
         if let user {
             arguments += ["--cacert", directory + "/ca.crt", "-H", "authorization: Bearer \(user)"]
         } else {

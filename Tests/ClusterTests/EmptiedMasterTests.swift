@@ -31,7 +31,7 @@ extension ClusterTests {
         let pki = "\(cluster.folder)/.tern"
         let address = ["m1": "10.89.0.11", "m2": "10.89.0.12", "m3": "10.89.0.13"][master] ?? master
         return try cluster.tern(
-            "host", "w1", "--", "curl", "-s", "-m", "5",
+            "host", "w1", "--", "curl", "-s", "-A", "test", "-m", "5",
             "--cacert", "\(pki)/pki/ca.crt", "--cert", "\(pki)/pki/admin.crt",
             "--key", "\(pki)/pki/admin.key", "-w", " %{http_code}", "https://\(address):6443\(path)")
     }

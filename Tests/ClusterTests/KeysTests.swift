@@ -28,7 +28,7 @@ struct KeysTests {
         -> String
     {
         Shell.run(
-            "curl -s -m 10 --cacert \(folder)/\(trust) --cert \(folder)/\(name).crt --key \(folder)/\(name).key "
+            "curl -sA test -m 10 --cacert \(folder)/\(trust) --cert \(folder)/\(name).crt --key \(folder)/\(name).key "
                 + "-w ' %{http_code}' \(more) 'https://\(network).\(master):6443\(path)'")
     }
 

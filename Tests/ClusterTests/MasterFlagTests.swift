@@ -29,7 +29,7 @@ struct MasterFlagTests {
     /// As a user whom the operator's CA vouches for: the body, then the status.
     private func ask(_ path: String, _ body: String? = nil) -> String {
         run(
-            "curl -s -m 30 --cacert m/pki/ca.crt --cert user.crt --key user.key -w ' %{http_code}' "
+            "curl -sA test -m 30 --cacert m/pki/ca.crt --cert user.crt --key user.key -w ' %{http_code}' "
                 + (body.map { "-H content-type:application/yaml -d '\($0)' " } ?? "") + "https://\(address):6443\(path)"
         )
     }

@@ -22,7 +22,7 @@ struct MasterJoinTests {
     /// As an administrator: the body, then the status.
     private func ask(_ number: Int, _ path: String, _ more: String = "") -> String {
         Shell.run(
-            "curl -s -m 10 --cacert \(folder)/m1/pki/ca.crt --cert \(folder)/admin.crt --key \(folder)/admin.key "
+            "curl -sA test -m 10 --cacert \(folder)/m1/pki/ca.crt --cert \(folder)/admin.crt --key \(folder)/admin.key "
                 + "-w ' %{http_code}' \(more) 'https://\(network).\(number):6443\(path)'")
     }
 

@@ -45,7 +45,7 @@ private final class CutOffMaster: Sendable {
 
     /// Head and body of the answer.
     func ask(_ path: String, _ more: [String] = []) throws -> String {
-        try TestServer.run("curl", ["-sSi", "--max-time", "60"] + files + more + [url + path]).out
+        try TestServer.run("curl", ["-sSi", "-A", "test", "--max-time", "60"] + files + more + [url + path]).out
     }
 
     func watch(_ path: String) throws -> CurlWatch {

@@ -33,7 +33,7 @@ import Testing
             var arguments = [
                 "-sS", "-w", "\n%{http_code}", "--max-time", "60", "--cacert", server.directory + "/ca.crt", "--cert",
                 server.directory + "/c.crt", "--key", server.directory + "/c.key", "-H",
-                "content-type: application/json", "-d", review
+                "content-type: application/json", "-d", review, "-A", "test"
             ]
             for header in headers { arguments += ["-H", header] }
             let ran = try TestServer.run(

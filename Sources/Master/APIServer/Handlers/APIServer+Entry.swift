@@ -86,7 +86,7 @@ extension APIServer {
             attributes: admitted?.attributes ?? Self.attributes(path, .anonymous, request), auditID: auditID,
             observer: observer, renderer: renderer, catalogue: catalogue, responseBudget: accountLimits.answers)
         response.onClose { observer.responseClosed() }
-        exchange.representation.isPretty = ["1", "t", "T", "true", "True", "TRUE"].contains(request.query("pretty"))
+        exchange.representation.isPretty = PrettyJSON.isWanted(by: request)
         exchange.audit = admitted?.audit
         exchange.claim = admitted?.claim
         admitted?.audit?.endOnClose(response)

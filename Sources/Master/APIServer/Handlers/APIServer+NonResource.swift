@@ -118,6 +118,7 @@ extension APIServer {
         }
         do {
             exchange.representation = try Representation.negotiate(accept: accept, allowsForms: false)
+            exchange.representation.isPretty = original.representation.isPretty
             exchange.json(200, root == "/apis" ? discovery.groupList() : legacyVersions(original))
         } catch {
             exchange.fail(Refusals.notAcceptable(error))

@@ -38,9 +38,9 @@ struct Renderer: Sendable {
     }
 
     private func encodeJSON(_ json: JSON, pretty: Bool) -> ByteBuffer {
-        var bytes = pretty ? PrettyJSON.write(json) : json.serialized()
+        var bytes = json.serialized()
         bytes.append(UInt8(ascii: "\n"))
-        return ByteBuffer(bytes: bytes)
+        return pretty ? PrettyJSON.indent(ByteBuffer(bytes: bytes)) : ByteBuffer(bytes: bytes)
     }
 
     /// Converts one object to the requested form. Throws 406 if a list form was requested.
@@ -94,9 +94,12 @@ struct Renderer: Sendable {
                     + "(*\(resource.kind.goPackage).\(resource.listKind))"
             )
         }
-        if representation.encoding == .json && !representation.isPretty
-            && objects.allSatisfy({ resource.isServedAsStored($0.stored) })
-        {
+        if representation.encoding == .json && representation.isPretty {
+            let compact = Representation(form: representation.form)
+            let body = try list(objects, storedBytes: storedBytes, meta, resource, compact, rows: rows).body
+            return (PrettyJSON.indent(body), .json)
+        }
+        if representation.encoding == .json && objects.allSatisfy({ resource.isServedAsStored($0.stored) }) {
             if representation.form == .object {
                 return (listFromStoredBytes(objects, storedBytes, meta, resource), .json)
             }
@@ -212,45 +215,5 @@ struct Renderer: Sendable {
             "kind": "Table", "apiVersion": .string("meta.k8s.io/\(version)"), "metadata": metadata,
             "columnDefinitions": includesColumns ? schema.columnDefinitions(resource) : .null, "rows": .array(tableRows)
         ]
-    }
-}
-
-/// Pretty-prints JSON with an indentation of two spaces.
-enum PrettyJSON {
-    static func write(_ value: JSON) -> [UInt8] {
-        var out: [UInt8] = []
-        append(value, 0, &out)
-        return out
-    }
-
-    private static func append(_ value: JSON, _ level: Int, _ out: inout [UInt8]) {
-        switch value {
-        case .array(let values) where !values.isEmpty:
-            appendContainer("[", "]", values.count, level, &out) { i, out in append(values[i], level + 1, &out) }
-        case .object(let object) where !object.isEmpty:
-            appendContainer("{", "}", object.count, level, &out) { i, out in
-                let member = object.members[i]
-                JSON.string(member.key).write(into: &out)
-                out.append(contentsOf: ": ".utf8)
-                append(member.value, level + 1, &out)
-            }
-        default: value.write(into: &out)
-        }
-    }
-
-    private static func appendContainer(
-        _ open: Unicode.Scalar, _ close: Unicode.Scalar, _ count: Int, _ level: Int, _ out: inout [UInt8],
-        _ item: (Int, inout [UInt8]) -> Void
-    ) {
-        out.append(UInt8(ascii: open))
-        for i in 0..<count {
-            out.append(UInt8(ascii: "\n"))
-            out.append(contentsOf: repeatElement(UInt8(ascii: " "), count: 2 * (level + 1)))
-            item(i, &out)
-            if i + 1 < count { out.append(UInt8(ascii: ",")) }
-        }
-        out.append(UInt8(ascii: "\n"))
-        out.append(contentsOf: repeatElement(UInt8(ascii: " "), count: 2 * level))
-        out.append(UInt8(ascii: close))
     }
 }
