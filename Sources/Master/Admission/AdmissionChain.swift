@@ -22,7 +22,8 @@ package struct AdmissionChain: Sendable {
         let security = PodSecurityAdmission(configuration: podSecurity, metrics: podSecurityMetrics)
         var plugins: [any AdmissionPlugin] = [NamespaceLifecycle()]
         plugins += choice.plugin(.limitRanger, LimitRanger())
-        plugins += [ServiceAccountAdmission(), NodeRestriction(authorizer: authorizer), TaintNodesByCondition()]
+        plugins += choice.plugin(.serviceAccount, ServiceAccountAdmission())
+        plugins += [NodeRestriction(authorizer: authorizer), TaintNodesByCondition()]
         if choice.enabled.contains(.alwaysPullImages) { plugins.append(AlwaysPullImages()) }
         if choice.enabled.contains(.podNodeSelector) { plugins.append(PodNodeSelector()) }
         plugins.append(PodPriority())

@@ -24,6 +24,7 @@ package struct PluginChoice: Sendable, Equatable {
         case limitRanger = "LimitRanger"
         case podSecurity = "PodSecurity"
         case podTopologyLabels = "PodTopologyLabels"
+        case serviceAccount = "ServiceAccount"
         case storageObjectInUseProtection = "StorageObjectInUseProtection"
     }
 
@@ -32,7 +33,7 @@ package struct PluginChoice: Sendable, Equatable {
         "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "MutatingAdmissionPolicy",
         "MutatingAdmissionWebhook", "NamespaceExists", "NamespaceLifecycle", "NodeRestriction",
         "PersistentVolumeClaimResize", "PodResizeValidator", "Priority", "ResourceQuota", "RuntimeClass",
-        "ServiceAccount", "TaintNodesByCondition", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook"
+        "TaintNodesByCondition", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook"
     ]
 
     package private(set) var enabled: Set<DefaultOff> = []
