@@ -16,7 +16,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster"
+    "Drill", "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -264,11 +264,12 @@ let package = Package(
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
                 KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
                 Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
-                Fencing Health LocalHosts Recovery TestCluster WhatIf NIOCore NIOPosix
+                Envtest Fencing Health LocalHosts Recovery TestCluster WhatIf NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
-        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NIOCore"),
+        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI System NIOCore NIOPosix"),
+        module("chaos/Envtest", uses: "API NetHTTP System Logging NIOCore"),
         module("chaos/LocalHosts", uses: "API CLinux Operations System Worker NIOCore"),
         module(
             "chaos/TestCluster",
@@ -341,6 +342,7 @@ let package = Package(
         tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),
+        tests("EnvtestTests", uses: "API Envtest System TestSupport"),
         tests("WhatIfTests", uses: "API WhatIf"),
         tests("TestClusterTests", uses: "API ChaosCore System TestCluster TestSupport NIOCore"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),

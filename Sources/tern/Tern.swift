@@ -20,7 +20,8 @@ struct Tern: AsyncParsableCommand {
                     StatusCommand.self, LeaderCommand.self, TokenCommand.self,
                     KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
                     KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
-                    AdoptCommand.self, VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self
+                    AdoptCommand.self, VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self,
+                    EnvtestCommand.self
                 ]),
             CommandGroup(
                 name: "Backup and repair",

@@ -106,14 +106,15 @@ func imports(_ text: String) -> Set<String> {
         ),
         ("chaos/LocalHosts", ["API", "CLinux", "Operations", "System", "Worker"]),
         ("chaos/ChaosCore", []),
-        ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP"])
+        ("chaos/Envtest", ["API", "NetHTTP", "System"]),
+        ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP", "NetPKI", "System"])
     ]
     static let ours: Set<String> = [
         "Raft", "API", "APIClient", "CEL", "NetPKI", "NetDNS", "NetBalancer", "NetGRPC", "NetHTTP", "Protobuf",
         "KVCore", "KVDisk", "KVReplica", "KVEtcd", "KVGateway", "Objects", "Kinds", "Access", "Admission", "Scheduler",
         "Recovery", "Controllers", "APIServer", "Master", "Proxy", "NetHTTP2",
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
-        "CLinux",
+        "CLinux", "Envtest",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
         "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
         "LocalHosts", "Health", "WhatIf", "TestCluster"

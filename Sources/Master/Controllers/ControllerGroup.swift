@@ -105,7 +105,9 @@ package final class ControllerGroup: Sendable {
         }
         guard isCurrent else { return }
         await withTaskGroup(of: Void.self) { group in
-            for lease in leases { group.addTask { await lease.run(leader.client) } }
+            for lease in leases where options.settings.choice.publishesLease {
+                group.addTask { await lease.run(leader.client) }
+            }
             group.addTask { await self.controllers.lead() }
             group.addTask {
                 await self.controllers.activateGarbageCollector(leader) { self.term.withLock { $0.number == number } }

@@ -18,10 +18,12 @@ final class Controllers: Sendable {
     private let loops: [Loop]
     private let collector: GarbageCollector
     private let garbageLoop: Loop
+    private let needsOwnerGraph: Bool
     let health: Locked<NodeHealth>
 
     init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
         self.collector = collector
+        needsOwnerGraph = options.settings.choice.needsOwnerGraph
         let setup = ControllerSetup(caches, collector, options)
         health = setup.health
         areas = Self.areas.map { $0.init(setup) }
@@ -41,7 +43,7 @@ final class Controllers: Sendable {
     /// Registers the cache handlers that enqueue keys when objects change.
     func registerHandlers() {
         for area in areas { area.registerHandlers() }
-        collector.start { [garbageLoop] in garbageLoop.enqueue($0) }
+        if needsOwnerGraph { collector.start { [garbageLoop] in garbageLoop.enqueue($0) } }
     }
 
     func activate(_ leader: ActingLeader) {
@@ -61,6 +63,7 @@ final class Controllers: Sendable {
     /// caches.
     /// `isCurrent` says whether the leader's term still lasts.
     func activateGarbageCollector(_ leader: ActingLeader, _ isCurrent: @Sendable () -> Bool) async {
+        guard needsOwnerGraph else { return }
         await collector.waitForSync()
         if isCurrent() { garbageLoop.activate(leader) }
     }

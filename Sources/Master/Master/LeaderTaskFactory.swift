@@ -26,11 +26,16 @@ struct LeaderTaskFactory {
     let group: any EventLoopGroup
     let logger: Logger
 
+    private static let tasksOfStandIn: Set<LeaderTaskName> = [
+        .controllers, .remoteAPIs, .bootstrap, .encryption, .identityLeases
+    ]
+
     /// Creates all leader tasks of this master, in starting order.
     func all() throws -> [any LeaderTask] {
         let scheduler = makeScheduler()
         return try LeaderTaskName.allCases.compactMap { name in
             if configuration.isInSafeMode && name != .bootstrap && name != .encryption { return nil }
+            if configuration.standIn != nil && !Self.tasksOfStandIn.contains(name) { return nil }
             guard let leaderTask = try make(name, scheduler) else { return nil }
             precondition(type(of: leaderTask).taskName == name, "\(name) was created as \(type(of: leaderTask))")
             return leaderTask

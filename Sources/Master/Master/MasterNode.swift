@@ -256,7 +256,8 @@ package final class MasterNode: Sendable {
     /// Starts the leader tasks, with clients whose writes are valid only during the term `fence`.
     private func startLeading(_ fence: Term) {
         logger.info("leading", metadata: ["term": "\(fence.rawValue)"])
-        for loop in ["kube-controller-manager", "kube-scheduler"] where !configuration.isInSafeMode {
+        for loop in ["kube-controller-manager", "kube-scheduler"]
+        where !configuration.isInSafeMode && configuration.standIn == nil {
             logger.forComponent(loop).info("active on this master")
         }
         watchdog.readStrikes()
@@ -348,7 +349,10 @@ package final class MasterNode: Sendable {
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ group: any EventLoopGroup, _ logger: Logger
     ) throws -> RESTClient {
         let name = configuration.advertiseAddress.bracketed
-        let tls = try clientTLS(identity, try identity.controllerCertificate())
+        let tls = try ClientTLS(
+            trustRootsPEM: identity.clusterCA.certificatePEM,
+            identity: try TLSIdentity(try identity.controllerCertificate()),
+            serverName: configuration.standIn == nil ? nil : StandIn.internalName)
         return try RESTClient(
             RESTClientConfiguration(servers: ["https://\(name):\(configuration.apiPort)"], tls: tls), group: group,
             logger: logger)

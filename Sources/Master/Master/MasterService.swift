@@ -15,6 +15,7 @@ import NetPKI
 import Operations
 import ProcessLog
 import Raft
+import Synchronization
 
 struct MasterService: HTTPService {
     private static let prefix = "/tern/"
@@ -182,6 +183,9 @@ struct MasterService: HTTPService {
     private var notServingReason: String? {
         if !replica.hasJoined {
             return "it has not received the cluster's state yet, or was removed from the cluster"
+        }
+        if configuration.standIn?.isBootstrapped.load(ordering: .acquiring) == false {
+            return keyCheck.problem ?? "it is creating the default objects"
         }
         return keyCheck.problem
     }

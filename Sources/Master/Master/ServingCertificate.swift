@@ -22,12 +22,17 @@ final class ServingCertificate: Sendable {
         self.configuration = configuration
         self.identity = identity
         self.logger = logger
+        let own = try Self.issue(configuration, identity, ControlPlaneNames())
         tls = try ServerTLS(
-            identity: try Self.issue(configuration, identity, ControlPlaneNames()),
+            identity: try configuration.standIn?.certificate ?? TLSIdentity(own),
             clientCAPEM: configuration.access.clientAuthorities(beside: identity.clusterCA.certificatePEM),
             frontProxyCAPEM: configuration.access.frontProxyAuthority ?? identity.frontProxyCA.certificatePEM,
             rules: configuration.tlsRules)
-        try tls.replace(named: configuration.access.namedCertificates)
+        var named = configuration.access.namedCertificates
+        if configuration.standIn != nil {
+            try named.add(certificatePEM: own.certificatePEM, keyPEM: own.keyPEM, names: [StandIn.internalName])
+        }
+        try tls.replace(named: named)
     }
 
     /// The names in the certificate other than this master's own.
@@ -36,6 +41,7 @@ final class ServingCertificate: Sendable {
     /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if
     /// there is no leader yet, because clients that connect at once must find the name that they use.
     func follow(_ server: APIServer) {
+        guard configuration.standIn == nil else { return }
         let reader = server.objects.reader()
         if let configMap = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {
             do { try reissueIfChanged(ControlPlaneNames(configMap)) } catch {
@@ -71,7 +77,7 @@ final class ServingCertificate: Sendable {
 
     private func reissueIfChanged(_ names: ControlPlaneNames) throws {
         guard names != self.names else { return }
-        try tls.replace(identity: try Self.issue(configuration, identity, names))
+        try tls.replace(identity: try TLSIdentity(try Self.issue(configuration, identity, names)))
         currentNames.withLock { $0 = names }
         let all = (names.dnsNames + names.addresses).joined(separator: ", ")
         logger.notice("the API has a new certificate", metadata: ["names": "\(all)"])
@@ -79,11 +85,10 @@ final class ServingCertificate: Sendable {
 
     private static func issue(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ names: ControlPlaneNames
-    ) throws -> TLSIdentity {
-        try TLSIdentity(
-            try identity.servingCertificate(
-                name: configuration.name, addresses: [configuration.advertiseAddress],
-                serviceAddress: configuration.serviceAddress, clusterDomain: configuration.clusterDomain,
-                sharedNames: names))
+    ) throws -> IssuedCertificate {
+        try identity.servingCertificate(
+            name: configuration.name, addresses: [configuration.advertiseAddress],
+            serviceAddress: configuration.serviceAddress, clusterDomain: configuration.clusterDomain,
+            sharedNames: names)
     }
 }

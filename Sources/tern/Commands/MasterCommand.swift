@@ -259,7 +259,7 @@ struct MasterCommand: AsyncParsableCommand {
         return (members, own)
     }
 
-    private var issuers: [String] { serviceAccounts.ownIssuers(domain: clusterDomain) }
+    var issuers: [String] { serviceAccounts.ownIssuers(domain: clusterDomain) }
 
     /// Applies the flags that describe the cluster, and reads the files that they name.
     private func applySettings(to configuration: inout MasterConfiguration, _ logger: Logger) throws {
@@ -344,11 +344,15 @@ struct MasterCommand: AsyncParsableCommand {
     }
 
     /// Reads the flags and their files as a start does.
-    func check() throws {
+    func check() throws { _ = try settings() }
+
+    /// The configuration without the ports and without access to the machine.
+    func settings() throws -> MasterConfiguration {
         var configuration: MasterConfiguration = MasterConfiguration(
             name: name, dataDirectory: dataDir, identityDirectory: pkiDir ?? "\(dataDir)/pki",
             advertiseAddress: advertiseAddress, initialCluster: try initialMembers().all)
         try applySettings(to: &configuration, try log.logger("tern.master"))
+        return configuration
     }
 
     /// Runs the master until a signal arrives.

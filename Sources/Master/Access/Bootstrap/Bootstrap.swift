@@ -8,7 +8,7 @@ package struct Bootstrap: Sendable {
     package struct Configuration: Sendable {
         /// Address of the Service `kubernetes`, in the cluster's primary family.
         package var apiAddress: String
-        /// The addresses of `kube-dns`: one, or one for each family.
+        /// The addresses of `kube-dns`: one, or one for each family. Without any, there is no such Service.
         package var dnsAddresses: [String]
         /// The port on which masters serve.
         package var apiPort: Int64
@@ -73,12 +73,9 @@ package struct Bootstrap: Sendable {
     }
 
     package func ensureServices() async throws(StatusError) {
+        let dns = configuration.dnsAddresses.isEmpty ? [] : [MasterService.dns(addresses: configuration.dnsAddresses)]
         try await createMissing(
-            .services,
-            [
-                MasterService.service(address: configuration.apiAddress, port: configuration.apiPort),
-                MasterService.dns(addresses: configuration.dnsAddresses)
-            ])
+            .services, [MasterService.service(address: configuration.apiAddress, port: configuration.apiPort)] + dns)
     }
 
     /// Adds the second address to `kube-dns` after the cluster has become dual-stack.

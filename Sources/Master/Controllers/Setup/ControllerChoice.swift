@@ -1,5 +1,5 @@
 // Reads `--controllers`, with kube-controller-manager's names: `NAME` runs a controller, `-NAME` does not, and `*` runs
-// all that are not named. Tern's own loops, which have no such name, always run.
+// all that are not named. Tern's own loops, which have no such name, always run in a cluster.
 
 import API
 
@@ -13,7 +13,22 @@ package struct ControllerChoice: Sendable {
     /// The controllers that were asked for by name, and that Tern does not have.
     package private(set) var missing: [String] = []
 
+    /// Whether a Lease names the master that runs the controllers.
+    private(set) var publishesLease: Bool = true
+
+    /// Whether a loop reads the graph of owners, which watches every kind.
+    var needsOwnerGraph: Bool {
+        !disabledLoops.isSuperset(of: ["garbage-collector-controller", "resourcequota-controller"])
+    }
+
     package init() {}
+
+    /// The named controllers and the loops that kube-apiserver has itself, without those that serve Tern's workers.
+    package init(only words: [String]) throws(Problem) {
+        try self.init(words)
+        disabledLoops.formUnion(["fencing-controller", "network-policy-controller", "node-role-controller"])
+        publishesLease = false
+    }
 
     package init(_ words: [String]) throws(Problem) {
         var isEnabled: [String: Bool] = [:]

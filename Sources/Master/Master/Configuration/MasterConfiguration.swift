@@ -64,6 +64,8 @@ package struct MasterConfiguration: Sendable {
     package var schedulerPort = 0
     /// Whether the master runs nothing that acts on stored objects, and lets etcd's clients change them.
     package var isInSafeMode: Bool = false
+    /// Set if the master replaces the kube-apiserver of a test suite.
+    var standIn: StandIn?
     package var machine: MachineHooks = MachineHooks()
     package var initialCluster: [InitialMember]
     /// `--initial-cluster-token`, from which the IDs of the cluster and its first members are derived.

@@ -9,7 +9,7 @@ struct IdentityDirectory {
     var path: String
 
     /// The base file name and the common name of each CA.
-    private static let authorities = [
+    fileprivate static let authorities = [
         ("ca", "tern-ca"), ("store-ca", "tern-store-ca"), ("front-proxy-ca", "tern-front-proxy-ca")
     ]
     private var stagingDirectory: String { "\(path)/new" }
@@ -82,5 +82,18 @@ struct IdentityDirectory {
         let file = open("\(path)/lock", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if file >= 0 { while flock(file, LOCK_EX) < 0 && errno == EINTR {} }
         return file
+    }
+}
+
+extension ClusterIdentity {
+    /// Writes the identity of a test's server: new CAs, the test's key for tokens, and no key for encryption.
+    package static func writeDisposable(to path: String, tokenKeyPEM: String) throws {
+        try Files.makeDirectory(path, mode: 0o700)
+        for (name, commonName) in IdentityDirectory.authorities where !Files.exists("\(path)/\(name).key") {
+            let authority = try CertificateAuthority.make(commonName: commonName)
+            try Files.write(authority.certificatePEM, to: "\(path)/\(name).crt")
+            try Files.write(authority.keyPEM, to: "\(path)/\(name).key", mode: 0o600)
+        }
+        try Files.write(tokenKeyPEM, to: "\(path)/\(completionMarkerFile)", mode: 0o600)
     }
 }

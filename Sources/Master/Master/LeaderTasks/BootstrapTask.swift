@@ -7,6 +7,7 @@ import KVReplica
 import Logging
 import NetPKI
 import Raft
+import Synchronization
 
 final class BootstrapTask: LeaderTask {
     static let taskName = LeaderTaskName.bootstrap
@@ -67,7 +68,8 @@ final class BootstrapTask: LeaderTask {
     private func run(_ client: any ObjectClient, _ term: Term) async {
         var settings = Bootstrap.Configuration(
             apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
-        settings.dnsAddresses = configuration.dnsAddress.split(separator: ",").map(String.init)
+        let isBare = configuration.standIn != nil
+        settings.dnsAddresses = isBare ? [] : configuration.dnsAddress.split(separator: ",").map(String.init)
         settings.serviceRanges = configuration.serviceNetwork.split(separator: ",").map(String.init)
         settings.clientAuthority = configuration.access.clientAuthorities(beside: identity.clusterCA.certificatePEM)
         settings.frontProxyAuthority = identity.frontProxyCA.certificatePEM
@@ -83,14 +85,16 @@ final class BootstrapTask: LeaderTask {
         defer { publishing.end() }
         while !Task.isCancelled {
             do {
-                if !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
+                if !isBare && !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
                     try await bootstrap.ensureNamespaces()
                     areAdministratorsBound = await bindAdministrators(bootstrap)
                 }
                 if !isBootstrapped {
                     try await bootstrap.run()
-                    try await bootstrap.ensureDefaultStorageClass()
-                    recordLeaderElection(term, client)
+                    if !isBare {
+                        try await bootstrap.ensureDefaultStorageClass()
+                        recordLeaderElection(term, client)
+                    }
                     publishing.begin { await endpoints.run() }
                 }
                 isBootstrapped = true
@@ -99,6 +103,7 @@ final class BootstrapTask: LeaderTask {
                     try await bootstrap.reconcileAuthenticationConfigMap()
                     try await bootstrap.reconcileLocalAPIServices(currentCatalogue.schema.served)
                 }
+                configuration.standIn?.isBootstrapped.store(true, ordering: .releasing)
                 (lastCatalogue, rounds) = (currentCatalogue, rounds + 1)
                 try await Task.sleep(for: Self.period)
             } catch is CancellationError {
