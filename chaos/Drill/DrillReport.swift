@@ -1,4 +1,4 @@
-// The result of a drill as text, as JSON and as a page. All three come from this value. No I/O.
+// The result of a drill as text, JSON, JUnit XML and a page. All come from this value. No I/O.
 import API
 import ChaosCore
 
@@ -62,6 +62,18 @@ package struct DrillReport: Sendable {
         ["passed": false, "refused": .string(refusal), "steps": [], "checks": []]
     }
 
+    /// A step has its number and not its machine in its name, because CI follows a case by name from run to run.
+    package var junit: String {
+        var cases: [JUnitReport.Case] = steps.map(\.testCase)
+        for index in cases.indices { cases[index].name = "\(index + 1). \(cases[index].name)" }
+        return JUnitReport(suite: "tern drill", cases: cases + record.checks.map { JUnitReport.Case($0) }).xml
+    }
+
+    /// CI must not take the file of an earlier drill for the result of one that did not begin.
+    package static func junit(refusal: String) -> String {
+        JUnitReport(suite: "tern drill", cases: [JUnitReport.Case(name: "the drill begins", failures: [refusal])]).xml
+    }
+
     package var html: String {
         let facts: [(name: String, value: String)] = [
             ("masters", subject.masters.map { "\($0.name) (\($0.host))" }.joined(separator: ", ")),
@@ -69,9 +81,11 @@ package struct DrillReport: Sendable {
             ("shared address", subject.sharedAddress ?? "none")
         ]
         let passed: Int = steps.count { $0.faults.isEmpty }
+        let headings: [String] = DrillStep.headings(
+            hasAddress: subject.sharedAddress != nil, hasProbes: steps.contains { !$0.outages.isEmpty })
         let summary = ReportPage.Summary(
             headline: "\(verdict): \(passed) of \(steps.count) steps passed", facts: facts,
-            headings: DrillStep.headings(hasAddress: subject.sharedAddress != nil).map { $0.lowercased() },
+            headings: headings.map { $0.lowercased() },
             rows: steps.map { (cells: $0.cells, hasPassed: $0.faults.isEmpty) })
         return ReportPage(record, summary).html
     }

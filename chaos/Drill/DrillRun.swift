@@ -4,11 +4,16 @@ import APIClient
 import ChaosCore
 
 package final class DrillRun {
+    /// How long the user's application may take to work again, once the cluster is whole.
+    private static let recoveryMillisecondsMax: Int = 120_000
+
     package private(set) var steps: [DrillStep] = []
     private let journal: Journal = Journal()
     private let registers: Registers
     private let address: AddressClient?
     private let pauseMax: Int
+    private var probes: [ApplicationProbe] = []
+    private var outageMax: Int = 0
     private var canary: Canary
     private var tasks: [Task<Void, Never>] = []
     private var requests: [Canary.Count] = []
@@ -39,6 +44,12 @@ package final class DrillRun {
         requests = try await canary.counts()
     }
 
+    /// From now on, a step fails if one of the probes fails for more than `outageMax` milliseconds.
+    package func watch(_ probes: [ApplicationProbe], outageMax: Int) {
+        (self.probes, self.outageMax) = (probes, outageMax)
+        for probe in probes { tasks.append(Task { [journal] in await probe.run(journal) }) }
+    }
+
     /// The master that answers at the shared address now; nil if the cluster has none.
     package func addressHolder() async throws -> String? { try await address?.holder(journal) }
 
@@ -48,8 +59,9 @@ package final class DrillRun {
         fault: () async throws -> Void, heal: () async throws -> String?
     ) async throws -> DrillStep {
         var step: DrillStep = DrillStep(
-            Strike(name: name, hosts: [machine], began: journal.now, touchesWorkers: touchesWorkers), pauseMax: pauseMax
-        )
+            Strike(name: name, hosts: [machine], began: journal.now, touchesWorkers: touchesWorkers),
+            pauseMax: pauseMax,
+            outageMax: outageMax)
         let (failures, wrongValues): (Int, Int) = (journal.failures, registers.wrongValues)
         let number: Int = journal.begin(step.strike)
         address?.begin(step.strike.began)
@@ -75,8 +87,19 @@ package final class DrillRun {
                 requests = counts
             } catch { try await Task.sleep(for: .milliseconds(500)) }
         }
+        step.outages = try await outages()
         steps.append(step)
         return step
+    }
+
+    private func outages() async throws -> [Outage] {
+        let now: Moment = journal.now
+        var outages: [Outage] = []
+        for probe in probes {
+            outages.append(
+                try await probe.outage(passingSince: now, deadline: now + Self.recoveryMillisecondsMax, journal))
+        }
+        return outages
     }
 
     /// Ends the clients, and compares what is stored with what they were told. `obstacle` ended the drill early.

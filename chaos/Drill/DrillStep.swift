@@ -12,9 +12,17 @@ package struct DrillStep: Sendable {
     package var unhealed: String?
     /// nil if the cluster has no shared address.
     package var address: AddressEffect?
+    /// One for each probe of the user's application.
+    package var outages: [Outage] = []
     private let pauseMax: Int
+    private let outageMax: Int
 
-    package init(_ strike: Strike, pauseMax: Int) { (self.strike, self.pauseMax) = (strike, pauseMax) }
+    package init(_ strike: Strike, pauseMax: Int, outageMax: Int = 0) {
+        (self.strike, self.pauseMax, self.outageMax) = (strike, pauseMax, outageMax)
+    }
+
+    /// Whether a further fault could do harm.
+    package var endsDrill: Bool { wrongValues > 0 || unhealed != nil || !outages.allSatisfy(\.hasEnded) }
 
     /// Clients repeat a failed call of the API, so only the pause counts. Pods on a worker that is cut off must fail.
     package var faults: [String] {
@@ -23,6 +31,10 @@ package struct DrillStep: Sendable {
         if strike.gap ?? .max > pauseMax { faults.append("writes paused for more than \(pauseMax) ms") }
         if failedRequests == nil { faults.append("a pod of the canary reports no new answers") }
         if failedRequests ?? 0 > 0, !strike.touchesWorkers { faults.append("requests to the Service failed") }
+        for outage in outages where !outage.hasEnded || outage.milliseconds > outageMax {
+            let verdict = outage.hasEnded ? "failed for more than \(outageMax) ms" : "did not pass again"
+            faults.append("'\(outage.probe)' \(verdict)" + (outage.lastFailure.map { ": \($0)" } ?? ""))
+        }
         guard let address else { return faults }
         if address.pause ?? .max > pauseMax {
             faults.append("the shared address did not answer for more than \(pauseMax) ms")
@@ -33,9 +45,9 @@ package struct DrillStep: Sendable {
         return faults
     }
 
-    static func headings(hasAddress: Bool) -> [String] {
+    static func headings(hasAddress: Bool, hasProbes: Bool) -> [String] {
         ["FAULT", "WRITES PAUSED", "FAILED: API", "SERVICE", "LOST OR DOUBLED"] + (hasAddress ? ["ADDRESS PAUSED"] : [])
-            + ["VERDICT"]
+            + (hasProbes ? ["YOUR OUTAGE"] : []) + ["VERDICT"]
     }
 
     var cells: [String] {
@@ -44,10 +56,14 @@ package struct DrillStep: Sendable {
             failedRequests.map { "\($0)" } ?? "?", "\(wrongValues)"
         ]
         let shared: [String] = address.map { [$0.pause.map { "\($0) ms" } ?? "no answer"] } ?? []
-        return measured + shared + [faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")]
+        let own: [String] = outages.map(\.milliseconds).max().map { ["\($0) ms"] } ?? []
+        return measured + shared + own + [faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")]
     }
 
-    package static func heading(hasAddress: Bool) -> String { columns(headings(hasAddress: hasAddress)) }
+    package static func heading(hasAddress: Bool, hasProbes: Bool) -> String {
+        columns(headings(hasAddress: hasAddress, hasProbes: hasProbes))
+    }
+
     package var line: String { Self.columns(cells) }
 
     package var tree: JSON {
@@ -63,11 +79,26 @@ package struct DrillStep: Sendable {
             tree["addressPauseMilliseconds"] = number(address.pause)
             tree["addressHolders"] = .array(address.holders.sorted().map { .string($0) })
         }
+        if !outages.isEmpty { tree["outages"] = .array(outages.map(Self.tree)) }
         return tree
     }
 
+    private static func tree(of outage: Outage) -> JSON {
+        [
+            "probe": .string(outage.probe), "milliseconds": .int(Int64(outage.milliseconds)),
+            "failedAttempts": .int(Int64(outage.failedAttempts)), "ended": .bool(outage.hasEnded)
+        ]
+    }
+
+    var testCase: JUnitReport.Case {
+        JUnitReport.Case(
+            name: strike.name, milliseconds: (strike.healed ?? strike.ended ?? strike.began) - strike.began,
+            failures: faults,
+            output: Self.heading(hasAddress: address != nil, hasProbes: !outages.isEmpty) + "\n" + line)
+    }
+
     private static func columns(_ cells: [String]) -> String {
-        let padded: [String] = zip(cells.dropLast(), [28, 13, 11, 7, 15, 14]).map {
+        let padded: [String] = zip(cells.dropLast(), [28, 13, 11, 7, 15, 14, 14]).map {
             $0 + String(repeating: " ", count: max(0, $1 - $0.count))
         }
         return (padded + cells.suffix(1)).joined(separator: "  ")

@@ -33,6 +33,15 @@ struct DrillCommand: AsyncParsableCommand {
         seconds: 4)
     @Option(help: "Any image that every worker has; the test pods run nothing of it.") var image: String = PauseImage
         .reference
+    @Option(help: "A URL of your application, which must answer GET with a status below 400; may be repeated.")
+    var url: [String] = []
+    @Option(help: "A shell command that exits with 0 while your application works; may be repeated.")
+    var check: [String] = []
+    @Option(help: "An attempt of --url or --check fails after this time, in whole seconds.")
+    var checkTimeout: DurationArgument = DurationArgument(seconds: 2)
+    @Option(help: "How long a --url or --check may fail under one fault.")
+    var outageMax: DurationArgument = DurationArgument(seconds: 4)
+    @Option(help: "Write the results as JUnit XML to this file.") var junit: String?
     @Option(help: "Write a page with the timeline to this file.") var report: String?
     @Option(name: .shortAndLong, help: "The form of the results.") var output: DoctorCommand.Output = .text
     @OptionGroup var access: ClusterAccess
@@ -60,22 +69,36 @@ struct DrillCommand: AsyncParsableCommand {
         guard (1...MachineControl.secondsMax).contains(faultTime.seconds), pauseMax.milliseconds > 0 else {
             throw ValidationError("--fault-time is from 1s to \(MachineControl.secondsMax)s, and --pause-max above 0")
         }
+        guard (1...ApplicationProbe.timeoutSecondsMax).contains(checkTimeout.seconds), outageMax.milliseconds >= 0
+        else {
+            throw ValidationError(
+                "--check-timeout is from 1s to \(ApplicationProbe.timeoutSecondsMax)s, and --outage-max at least 0")
+        }
+        do { _ = try probes() } catch { throw ValidationError("\(error)") }
+    }
+
+    private func probes() throws -> [ApplicationProbe] {
+        try url.map { try ApplicationProbe(url: $0, timeoutSeconds: checkTimeout.seconds) }
+            + check.map { try ApplicationProbe(command: $0, timeoutSeconds: checkTimeout.seconds) }
     }
 
     func run() async throws {
         let result: DrillReport
         do { result = try await drill() } catch {
             if output == .json { printLine(DrillReport.tree(refusal: "\(error)").text) }
+            if let junit { try Files.writeInPlace(Array(DrillReport.junit(refusal: "\(error)").utf8), to: junit) }
             throw error
         }
         printLine(output == .json ? result.tree.text : result.text)
         if let report { try Files.writeInPlace(Array(result.html.utf8), to: report) }
+        if let junit { try Files.writeInPlace(Array(result.junit.utf8), to: junit) }
         guard result.hasPassed else { throw ExitCode(1) }
     }
 
     /// Throws only before the first fault.
     private func drill() async throws -> DrillReport {
         if let report { try Self.requireWritable(report) }
+        if let junit { try Self.requireWritable(junit) }
         let machines: ClusterMachines = try connect()
         let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
         let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }.sorted {
@@ -98,6 +121,7 @@ struct DrillCommand: AsyncParsableCommand {
             authority: try NodeJoin.hash(ofAuthority: machines.connection.authorityPEM),
             versions: masters.compactMap(Self.program), sharedAddress: address)
         try confirm(faults)
+        for probe in try probes() { try await probe.requireWorking() }
         Signals.installHandlers()
         let drill: Task<DrillReport, any Error> = Task {
             let (record, steps) = try await perform(faults, masters, places, address, machines)
@@ -207,11 +231,13 @@ struct DrillCommand: AsyncParsableCommand {
         var obstacle: String?
         do {
             try await run.start(at: places, image: image)
-            if output == .text { printLine(DrillStep.heading(hasAddress: address != nil)) }
+            let probes: [ApplicationProbe] = try probes()
+            run.watch(probes, outageMax: Int(outageMax.milliseconds))
+            if output == .text { printLine(DrillStep.heading(hasAddress: address != nil, hasProbes: !probes.isEmpty)) }
             for fault in faults {
                 let step: DrillStep = try await strike(fault, masters, machines, run)
                 if output == .text { printLine(step.line) }
-                if step.wrongValues > 0 || step.unhealed != nil { break }
+                if step.endsDrill { break }
             }
         } catch { obstacle = Task.isCancelled ? "it was interrupted" : "\(error)" }
         let command: String = (["tern"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
