@@ -190,8 +190,12 @@ package final class MasterNode: Sendable {
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
-        service.health.start(
-            metrics: metrics, status: { [service] in service.status() }, onChange: { [history] in history.observe($0) })
+        // The verdict would warn a test suite that it has one master and no backups.
+        if configuration.standIn == nil {
+            service.health.start(
+                metrics: metrics, status: { [service] in service.status() },
+                onChange: { [history] in history.observe($0) })
+        }
         // A joining master starts as a learner. This publishes its name and promotes it to a voter.
         if replica.configuration.joins { Task { [replica] in await replica.completeJoin(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
