@@ -28,6 +28,21 @@ struct AnswerTests {
         #expect(try server.text("\(maps)?watch=1&timeoutSeconds=1").count { $0 == "\n" } <= 1)
     }
 
+    @Test func `a webhook is called at its cleaned path`() async throws {
+        let server = try await AssetServer()
+        let origin = "https://127.0.0.1:\(FreePort.take())"
+        let webhook: JSON = [
+            "name": "a.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "clientConfig": ["url": .string("\(origin)//a/./b/../c/")],
+            "rules": [["operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["secrets"]]]
+        ]
+        _ = try server.json(
+            "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations",
+            posting: ["metadata": ["name": "a"], "webhooks": [webhook]])
+        let refusal = try server.json("/api/v1/namespaces/default/secrets", posting: ["metadata": ["name": "a"]])
+        #expect(refusal.text.contains("\(origin)/a/c?timeout="))
+    }
+
     @Test func `a definition in a group of Kubernetes says whether it is approved`() async throws {
         let server = try await AssetServer()
         let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

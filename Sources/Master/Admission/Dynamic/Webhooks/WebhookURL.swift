@@ -20,9 +20,8 @@ package struct WebhookURL {
         self.place = place
         let query = timeoutSeconds.map { "?timeout=\($0)s" } ?? ""
         if let service = place.service {
-            let path = service.path.hasPrefix(bytes: "/") ? service.path : "/\(service.path)"
             endpoint = HTTPEndpoint(host: service.host, port: service.port, isSecure: true)
-            target = path + query
+            target = Self.cleaned(service.path) + query
             authority = "\(service.host):\(service.port)"
             text = "https://\(authority)\(target)"
             return
@@ -31,9 +30,18 @@ package struct WebhookURL {
             throw WebhookFailure("Unparsable URL: \(place.url)")
         }
         self.endpoint = endpoint
-        target = path + query
+        target = Self.cleaned(path) + query
         authority = endpoint.authority
         text = "https://\(endpoint.authority)\(target)"
+    }
+
+    /// The path as client-go sends it (`path.Join`). Envtest's URLs have `//`, which Go's servers would redirect.
+    private static func cleaned(_ path: String) -> String {
+        var segments: [Substring] = []
+        for segment in path.split(byte: "/") where segment != "." {
+            if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }
+        }
+        return "/" + segments.joined(separator: "/")
     }
 
     func failure(_ reason: String) -> WebhookFailure { WebhookFailure("Post \(Go.quote(text)): \(reason)") }
