@@ -63,6 +63,7 @@ package struct AdmissionChain: Sendable {
 
     /// The storage key of a missing ServiceAccount that the write should briefly wait for, if any.
     package func awaited(_ write: WriteRequest, reader: any ObjectReader) -> Key? {
-        ServiceAccountAdmission.awaited(write, reader: reader)
+        guard let key = ServiceAccountAdmission.awaited(write, reader: reader) else { return nil }
+        return plugins.contains { $0 is ServiceAccountAdmission } ? key : nil
     }
 }
