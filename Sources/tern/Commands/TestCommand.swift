@@ -12,7 +12,7 @@ struct TestCommand: AsyncParsableCommand {
         usage: "tern test [<options>] -- <command> ...\ntern test <subcommand>",
         discussion: "'tern test run --help' lists the options and the faults.",
         subcommands: [
-            TestRunCommand.self,
+            TestRunCommand.self, TestAssetsCommand.self,
             TestSweepCommand.self
         ], defaultSubcommand: TestRunCommand.self)
 }
