@@ -102,7 +102,8 @@ struct RestoreCommand: AsyncParsableCommand {
 
     /// Rehearses the restore on a new machine: it uses the backup's settings, and none of this machine's directories.
     private func runRehearsal() async throws {
-        let folder: String = Self.rehearsalDirectory
+        let folder: String =
+            geteuid() == 0 ? Self.rehearsalDirectory : "/var/tmp/tern-rehearsal-\(UInt64.random(in: 0 ... .max))"
         let lockDescriptor: Int32 = try createLockedDirectory(folder)
         defer {
             do { try Files.removeTree(folder) } catch { printError("\(error)") }
