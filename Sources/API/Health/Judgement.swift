@@ -138,7 +138,8 @@ extension Verdict {
         var since: [[String]: Double] = [:]
         for finding in told.findings { since[Self.fault(finding.name, finding.subject)] = finding.since }
         // To a command every silent master seems to be down. The others may know a better reason.
-        let explained: [String] = told.findings.filter { FindingName(rawValue: $0.name)?.isSilence == true }.map(\.subject)
+        let explained: [String] = told.findings.filter { FindingName(rawValue: $0.name)?.isSilence == true }.map(
+            \.subject)
         let symptoms: [Symptom] = HealthRules(evidence, now: now).symptomsAtOneLook
         let seen: [HealthFinding] = symptoms.filter { !$0.name.isSilence || !explained.contains($0.subject) }.map {
             $0.finding(since: since[Self.fault($0.name.rawValue, $0.subject)] ?? now)

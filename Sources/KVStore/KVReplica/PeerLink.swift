@@ -208,7 +208,9 @@ final class PeerLink: @unchecked Sendable {
         logContact(isOpen: isOpen)
         if mustRedial {
             channel?.close(promise: nil)
-        } else if !exchange(&hasWrittenInTick, with: false), let channel, channel.isWritable, !configuration.cut.isActive {
+        } else if !exchange(&hasWrittenInTick, with: false), let channel, channel.isWritable,
+            !configuration.cut.isActive
+        {
             writeFrame(PeerProtocol.keepAlive, channel)
             channel.flush()
         }

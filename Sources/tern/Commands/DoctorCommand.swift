@@ -176,7 +176,9 @@ struct DoctorCommand: AsyncParsableCommand {
         let cluster: ClusterReport = try await checkCluster(layout.pki, servers, at: .development)
         var hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
         for index in hosts.indices where hosts[index].trouble != nil {
-            hosts[index].health = cluster.findings.compactMap(\.health).first { "host \($0.subject)" == hosts[index].subject }
+            hosts[index].health = cluster.findings.compactMap(\.health).first {
+                "host \($0.subject)" == hosts[index].subject
+            }
         }
         return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
     }
