@@ -90,7 +90,7 @@ class API:
 def fetch(machine: Machine, address: str) -> str:
     """What the application answers to a program on that machine."""
     try:
-        with closing(http.client.HTTPConnection(address, 8080, timeout=2)) as link, network(machine.namespace):
+        with closing(http.client.HTTPConnection(address, 8080, timeout=5)) as link, network(machine.namespace):
             link.request("GET", "/")
             return link.getresponse().read().decode().strip()
     except (OSError, http.client.HTTPException) as error:

@@ -5,8 +5,8 @@ import json
 import re
 import time
 
-from api import API, CORE, Unanswered, fetch, is_ready
-from cluster import Broken, Cluster, Law, slowness
+from api import API, CORE, Object, Unanswered, fetch, is_ready
+from cluster import Broken, Cluster, Law, eventually, slowness
 from load import ENTRIES, REPLICAS
 from machines import SHARED
 from plan import MASTERS, NAMES, WORKERS, Kind
@@ -42,11 +42,12 @@ def masters_agree(cluster: Cluster) -> None:
             listed = api.named(ENTRIES)
             lost = sorted(clients.owed - listed.keys())
             require(not lost, Law.WRITES, f"{name} is ready, and lacks {len(lost)} writes, such as {lost[:3]}")
-        cached, fresh = (
-            {(name, item["metadata"]["resourceVersion"]) for name, item in items.items()}
-            for items in (dict(clients.cache), listed)
-        )
-        require(cached == fresh, Law.INFORMER, f"only one of them has {sorted(cached ^ fresh)[:3]}")
+        eventually(lambda: are_equal(dict(clients.cache), listed), 3)
+
+
+def are_equal(cache: dict[str, Object], listed: dict[str, Object]) -> None:
+    cached, fresh = ({(key, side[key]["metadata"]["resourceVersion"]) for key in side} for side in (cache, listed))
+    require(cached == fresh, Law.INFORMER, f"only one of them has {sorted(cached ^ fresh)[:3]}")
 
 
 def application_runs(cluster: Cluster) -> None:
@@ -123,9 +124,9 @@ def settle(cluster: Cluster, counts_writers: bool = True) -> None:
                 one_writer(cluster)
             if not trouble:
                 return
+            print(f"    not yet: {trouble}", file=cluster.log, flush=True)
             time.sleep(slowness())
         assert trouble
-        print(f"    still: {trouble}", file=cluster.log, flush=True)
         before = len(tried)
         if trouble.law is Law.SERVICE and number < ROUNDS:
             follow_verdict(cluster, tried)

@@ -46,8 +46,9 @@ def found(cluster: Cluster, package: Path) -> None:
     eventually(lambda: load.deploy(cluster.api))
     cluster.clients.start()
     settle(cluster)
-    for kind in (Kind.BACKUP, Kind.SNAPSHOT, Kind.DEPLOY):
-        take(cluster, Step(kind))
+    backup(cluster, Step(Kind.BACKUP))
+    snapshot(cluster, Step(Kind.SNAPSHOT))
+    take(cluster, Step(Kind.DEPLOY))
 
 
 def take(cluster: Cluster, step: Step) -> None:
