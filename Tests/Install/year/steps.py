@@ -7,7 +7,7 @@ from pathlib import Path
 
 import load
 from api import API, CORE
-from cluster import SHARED_ADDRESS, Broken, Cluster, Law, Moment, eventually, join_command
+from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
 from laws import beats, require, setting_holds, settle
 from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host, together
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
