@@ -26,7 +26,8 @@ struct StopCommand: ParsableCommand {
         if MachineServices.hasSystemd {
             for role in [ServiceFlags.Role.worker, .master] {
                 let unit = MachineServices.unit(role)
-                guard try Subprocess.attempt(["systemctl", "is-active", "--quiet", unit]).status == 0 else { continue }
+                // A service that starts, or fails again and again, is "activating".
+                guard try !["inactive", "failed"].contains(machine.state(role)) else { continue }
                 try Subprocess.run(["systemctl", "stop", unit])
                 printLine("stopped \(unit)")
             }
