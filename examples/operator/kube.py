@@ -19,9 +19,9 @@ Object = dict[str, Any]
 class Refusal(Exception):
     """The server has answered with an error."""
 
-    def __init__(self, status: Object) -> None:
-        super().__init__(status["message"])
-        self.code: int = status["code"]
+    def __init__(self, code: int) -> None:
+        super().__init__(f"status {code}")
+        self.code: int = code
 
 
 FAILURES: tuple[type[Exception], ...] = (Refusal, OSError, http.client.HTTPException, json.JSONDecodeError)
@@ -45,7 +45,7 @@ class Client:
         connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
         response = connection.getresponse()
         if response.status >= 400:
-            raise Refusal(json.load(response))
+            raise Refusal(response.status)
         return response
 
     def call(self, method: str, path: str, body: Object | None = None, *, accept: int = 0) -> Object:
@@ -80,7 +80,7 @@ class Cache:
         with client.open("GET", f"{path}?watch=1&resourceVersion={listed['metadata']['resourceVersion']}") as lines:
             for event in map(json.loads, lines):
                 if event["type"] == "ERROR":
-                    raise Refusal(event["object"])
+                    raise Refusal(event["object"]["code"])
                 name = event["object"]["metadata"]["name"]
                 if event["type"] == "DELETED":
                     del self.objects[name]

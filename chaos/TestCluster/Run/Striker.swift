@@ -60,11 +60,16 @@ final class Striker: Sendable {
             if !isPlanned { state.hasUnplannedFaults = true }
         }
         let task = Task {
+            var hasStruck = false
             do {
-                try await perform(fault, isPlanned: isPlanned) { teller.yield(.struck($0)) }
+                try await perform(fault, isPlanned: isPlanned) { title in
+                    hasStruck = true
+                    teller.yield(.struck(title))
+                }
                 teller.yield(.ended)
             } catch {
-                if !(error is Overlap) { state.withLock { $0.failure = $0.failure ?? error } }
+                // A request such as the kill of a dead master is the mistake of its sender.
+                if isPlanned || hasStruck { state.withLock { $0.failure = $0.failure ?? error } }
                 teller.yield(.failed("\(error)"))
             }
             state.withLock { $0.blocking -= blocks }
@@ -81,10 +86,6 @@ final class Striker: Sendable {
         }
         for task in tasks { task.cancel() }
         for task in tasks { await task.value }
-    }
-
-    private struct Overlap: Error, CustomStringConvertible {
-        let description: String = "this fault acts already"
     }
 
     private func perform(_ fault: TestFault, isPlanned: Bool, tell: (String) -> Void) async throws {
@@ -113,7 +114,9 @@ final class Striker: Sendable {
     }
 
     private func disturb(_ fault: APIFault, milliseconds: Int, struck: () -> Void) async throws {
-        guard traffic.with({ $0.interference.begin(fault) }) else { throw Overlap() }
+        guard traffic.with({ $0.interference.begin(fault) }) else {
+            throw TestObstacle("\(fault.rawValue) acts already")
+        }
         if fault == .crash { program.kill() }
         if fault == .outage { for watch in traffic.with({ $0.removeWatches() }) { watch.response.end() } }
         struck()

@@ -5,17 +5,26 @@ import NIOCore
 import NetHTTP
 
 extension EndState {
+    /// The number of lists that are read at a time.
+    private static let listsMax: Int = 16
     private static let discovery: String = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
     static func read(_ client: RESTClient, nodes: [String], exemptions: Exemptions) async throws -> EndState {
-        var state = EndState(nodes: Set(nodes))
-        for resource in try await resources(client) where !exemptions.covers(resource.groupResource) {
-            do { state.objects[resource] = try await client.list(resource, namespace: nil, ListOptions()).items } catch
-            {
-                throw TestObstacle("\(resource.groupResource): \(error)")
+        let wanted = try await resources(client).filter { !exemptions.covers($0.groupResource) }
+        return try await withThrowingTaskGroup(of: (GroupVersionResource, [JSON]).self) { lists in
+            var state = EndState(nodes: Set(nodes))
+            for (index, resource) in wanted.enumerated() {
+                if index >= listsMax, let (done, objects) = try await lists.next() { state.objects[done] = objects }
+                lists.addTask {
+                    do { return (resource, try await client.list(resource, namespace: nil, ListOptions()).items) } catch
+                    {
+                        throw TestObstacle("\(resource.groupResource): \(error)")
+                    }
+                }
             }
+            for try await (done, objects) in lists { state.objects[done] = objects }
+            return state
         }
-        return state
     }
 
     /// Each stored resource but Events, in its preferred version.
