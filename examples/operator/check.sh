@@ -16,6 +16,6 @@ finds() {
 }
 finds lost-reply "2 exist, and without faults 1" "stale-delete lost-lease"
 finds stale "0 exist, and without faults 1" "double-create lost-lease"
-finds outage:8s "after a rival took the Lease" "double-create stale-delete"
+finds outage:20s "after a rival took the Lease" "double-create stale-delete"
 
 seq "${2:-1}" | xargs -P "${JOBS:-2}" -I SEED "$tern" test --seed SEED --run './widgets.py --mend all' -- ./scenario.sh

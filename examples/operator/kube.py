@@ -28,23 +28,28 @@ FAILURES: tuple[type[Exception], ...] = (Refusal, OSError, http.client.HTTPExcep
 
 
 class Client:
-    """Reads a kubeconfig with one cluster and one certificate, as `tern test` writes it."""
+    """Reads a kubeconfig with one cluster and one certificate, as `tern test` writes it. It serves one thread."""
 
     def __init__(self) -> None:
         fields = dict(re.findall(r"([\w-]+): (\S+)", Path(os.environ["KUBECONFIG"]).read_text()))
         pem = {key: base64.b64decode(value).decode() for key, value in fields.items() if key.endswith("-data")}
-        self.server: str = fields["server"].removeprefix("https://")
-        self.tls: ssl.SSLContext = ssl.create_default_context(cadata=pem["certificate-authority-data"])
+        tls = ssl.create_default_context(cadata=pem["certificate-authority-data"])
         with open(os.memfd_create("identity"), "w") as file:
             print(pem["client-certificate-data"], pem["client-key-data"], sep="\n", file=file, flush=True)
-            self.tls.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
+            tls.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
+        server = fields["server"].removeprefix("https://")
+        self.connection: http.client.HTTPSConnection = http.client.HTTPSConnection(server, context=tls, timeout=60)
 
     def open(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPResponse:
-        connection = http.client.HTTPSConnection(self.server, context=self.tls, timeout=60)
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
-        response = connection.getresponse()
+        try:
+            self.connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
+            response = self.connection.getresponse()
+        except FAILURES:
+            self.connection.close()
+            raise
         if response.status >= 400:
+            response.read()
             raise Refusal(response.status)
         return response
 
@@ -72,6 +77,7 @@ class Cache:
                 self.follow(client, path)
             except FAILURES as error:
                 print(f"watch: {error}", flush=True)
+            client.connection.close()
             time.sleep(0.5)
 
     def follow(self, client: Client, path: str) -> None:
@@ -92,7 +98,7 @@ class Election:
     """Competes for a Lease, and renews it."""
 
     LEASES: str = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
-    SECONDS: int = 6
+    SECONDS: int = 15
 
     def __init__(self, client: Client, name: str) -> None:
         self.identity: str = str(uuid.uuid4())
@@ -108,7 +114,7 @@ class Election:
                 self.compete(client, name)
             except FAILURES as error:
                 print(f"election: {error}", flush=True)
-            time.sleep(1)
+            time.sleep(2)
 
     def compete(self, client: Client, name: str) -> None:
         began, now = time.monotonic(), datetime.now(UTC)

@@ -25,8 +25,8 @@ class Operator:
     def __init__(self, bugs: set[Bug]) -> None:
         self.bugs: set[Bug] = bugs
         self.client: Client = Client()
-        self.widgets: Cache = Cache(self.client, WIDGETS)
-        self.election: Election = Election(self.client, "widgets")
+        self.widgets: Cache = Cache(Client(), WIDGETS)
+        self.election: Election = Election(Client(), "widgets")
         # By a Widget's name: its new ConfigMap, and when to make sure that the Widget still uses it.
         self.recent: dict[str, tuple[str, float]] = {}
         self.served: set[str] = set()
