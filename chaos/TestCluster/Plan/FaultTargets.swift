@@ -59,7 +59,7 @@ package struct FaultTargets: Sendable {
         case .role(.masters): return masters
         case .role(.workers): return workers
         case .role(.all): return masters + workers
-        case .role(.balancer): return []
+        case .role(.balancer), .role(.holder): return []
         }
     }
 }
