@@ -94,9 +94,9 @@ struct FaultMatrixTests {
         .condition("Ready", "Unknown", "node-down", seconds: 1), .condition("Ready", "False", "node-not-ready"),
         .condition("DiskPressure", "True", "node-pressure"),
         .condition("MasterUnreachable", "True", "node-misses-master", seconds: 7),
-        .condition("PodNetworkUnreachable", "True", "pod-network-unreachable"),
-        .condition("ServiceUnreachable", "True", "service-unreachable"),
-        .condition("ClusterDNSUnreachable", "True", "dns-unreachable"),
+        .condition("PodNetworkUnreachable", "True", "pod-network-unreachable", seconds: 1),
+        .condition("ServiceUnreachable", "True", "service-unreachable", seconds: 1),
+        .condition("ClusterDNSUnreachable", "True", "dns-unreachable", seconds: 1),
         .condition("NodeSetupDiffers", "True", "node-setup-differs"),
         .condition("FencingUnavailable", "True", "cannot-fence"),
         .condition("ServiceUnreachable", "Unknown", "node-trial-unknown", seconds: 31)

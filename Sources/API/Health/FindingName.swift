@@ -119,11 +119,9 @@ package enum FindingName: String, CaseIterable, Sendable {
         // These come from stored state or from a part that has already waited, and do not flicker.
         case .singleMaster, .noBackups, .backupFailed, .backupMissing, .backupPaused, .authorityExpires,
             .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld,
-            .twoHistories, .restoredCopy:
+            .twoHistories, .restoredCopy, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable:
             .zero
-        case .nodeNotReady, .nodePressure, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable,
-            .nodeSetupDiffers, .cannotFence, .noNodeReady:
-            .seconds(2)
+        case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
         // A busy master answers late for a while, and one that starts opens its store before its API.
