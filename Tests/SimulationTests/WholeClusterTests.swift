@@ -34,6 +34,14 @@ import Testing
         #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
     }
 
+    @Test func `the laws hold through restores, and with Leases in place of heartbeats`() {
+        let count = TestSupport.seeds(ofLongRun: 20)
+        let setups = ["--restores", "--restores --fencing", "--leases"]
+        for output in Self.simulate(each: setups.map { "\($0) --count \(count)" }) {
+            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+        }
+    }
+
     @Test func `a seed gives the same trace in every process, and another seed another one`() {
         let runs = [7, 7, 8].map { Self.simulate("--seed \($0)") }
         let traces = runs.map { $0.firstMatch(of: /trace (\w+)/)?.output.1 }
