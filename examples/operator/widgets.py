@@ -17,7 +17,7 @@ class Bug(StrEnum):
     LOST_LEASE = "lost-lease"  # The fault `outage` finds it.
 
 
-class NotLeading(Exception):
+class NotLeading(PermissionError):
     """Another replica may hold the Lease."""
 
 
@@ -39,7 +39,7 @@ class Operator:
                 for widget in list(self.widgets.objects.values()):
                     self.serve(widget)
                 self.remove_unused()
-            except (NotLeading, *FAILURES) as error:
+            except FAILURES as error:
                 print(f"trying again: {error!r}", flush=True)
             time.sleep(0.2)
 
