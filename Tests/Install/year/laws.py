@@ -119,6 +119,9 @@ def settle(cluster: Cluster, counts_writers: bool = True) -> None:
             except Unanswered as error:
                 trouble = Broken(Law.SERVICE, str(error))
             except Broken as error:
+                # Reads are linearizable, so no wait excuses a missing write.
+                if error.law is Law.WRITES:
+                    raise
                 trouble = error
             if counts_writers:
                 one_writer(cluster)
