@@ -216,7 +216,7 @@ final class CurlWatch: Sendable {
     init(_ arguments: [String]) throws {
         process = Process()
         process.executableURL = URL(fileURLWithPath: Shell.find("curl") ?? "curl")
-        process.arguments = arguments
+        process.arguments = ["-A", "test"] + arguments
         process.standardInput = FileHandle.nullDevice
         let out = Pipe()
         process.standardOutput = out

@@ -87,7 +87,8 @@ struct ChangingFaultTests {
 
     @Test mutating func `a dead master does not hide that a node misses a second one`() {
         dead.set(
-            "MasterUnreachable", "True", on: "w1", message: "the master at a: no answer; the master at b: no answer")
+            "MasterUnreachable", "True", on: "w1",
+            message: "the master at m2.example:6443: no answer; the master at m3.example:6443: no answer")
         observer.watch(dead, seconds: 7)
         #expect(observer.verdict.labels == ["master-down m2", "node-misses-master w1"])
     }
