@@ -5,9 +5,6 @@ import NIOCore
 import NetHTTP
 
 struct ForkedMaster: HTTPService {
-    /// The body of the answer to this path is the remedy.
-    static let path: String = "/tern/forked"
-
     private let name: String
     private let directory: String
 
@@ -20,7 +17,9 @@ struct ForkedMaster: HTTPService {
     var explanation: String { ForkMark.explanation(name: name, directory: directory) }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        guard request.path == Self.path else { return WaitingService.respond(to: request, response, explanation) }
+        guard request.path == MasterPeers.forkPath else {
+            return WaitingService.respond(to: request, response, explanation)
+        }
         response.send(
             status: 200, headers: [("content-type", "text/plain; charset=utf-8")],
             body: ByteBuffer(string: ForkMark.remedy(name: name, directory: directory)))

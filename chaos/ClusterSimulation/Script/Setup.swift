@@ -5,11 +5,4 @@ struct Setup: Sendable {
     let restores: Bool
     /// Otherwise the kubelets renew their Leases, as stock kubelets and fencing workers do.
     let sendsHeartbeats: Bool
-
-    /// A planted mistake gets what it needs. Several alter the requests for Leases, so heartbeats would hide them.
-    init(fences: Bool, restores: Bool, renewsLeases: Bool, for mistake: Mistake?) {
-        self.fences = fences || mistake?.needsFencing == true
-        self.restores = restores || mistake == .restoreKeepsRevision || mistake == .restoreAwaitsNoReports
-        sendsHeartbeats = !self.fences && !renewsLeases && (mistake == nil || mistake == .followerKeepsHeartbeats)
-    }
 }

@@ -228,3 +228,12 @@ enum Mistake: String, CaseIterable, Sendable {
         return object
     }
 }
+
+extension Setup {
+    /// A planted mistake gets what it needs. Several alter the requests for Leases, so heartbeats would hide them.
+    init(fences: Bool, restores: Bool, renewsLeases: Bool, for mistake: Mistake?) {
+        self.fences = fences || mistake?.needsFencing == true
+        self.restores = restores || mistake == .restoreKeepsRevision || mistake == .restoreAwaitsNoReports
+        sendsHeartbeats = !self.fences && !renewsLeases && (mistake == nil || mistake == .followerKeepsHeartbeats)
+    }
+}

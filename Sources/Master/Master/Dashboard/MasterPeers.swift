@@ -12,6 +12,8 @@ import NetPKI
 
 struct MasterPeers: Sendable {
     static let timeout = TimeAmount.seconds(1)
+    /// A master that has stopped at another history answers here with its remedy.
+    static let forkPath: String = "/tern/forked"
 
     private let replica: Replica
     private let http: HTTPClient
@@ -87,7 +89,7 @@ struct MasterPeers: Sendable {
         if names.isEmpty { return [:] }
         return await withTaskGroup(of: (String, HTTPClientResponse?).self) { tasks in
             for member in members where names.contains(member.name) {
-                tasks.addTask { (member.name, await send(member, "GET", ForkedMaster.path, ByteBuffer(), timeout)) }
+                tasks.addTask { (member.name, await send(member, "GET", Self.forkPath, ByteBuffer(), timeout)) }
             }
             var remedies: [String: String] = [:]
             for await case (let name, let response?) in tasks where response.status == 200 {
