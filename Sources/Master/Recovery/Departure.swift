@@ -15,7 +15,7 @@ package struct Departure: Hashable, Sendable {
             let names: [String]
             switch self {
             case .data:
-                if ["worker", "cluster-flags", "offsite", "restoring"].contains(entry) { return true }
+                if ["worker", "cluster-flags", "offsite", "restoring", "quotas.json"].contains(entry) { return true }
                 names = ["pki", "store", "adoption", "join-progress"]
             case .settings: names = ["kubeconfig", "super-admin.conf", "master.env", "worker.env"]
             case .backups: return entry.starts(with: #/\.?tern-\d{8}T\d{6}Z\.tar\.gz/#)
