@@ -3,7 +3,7 @@ import System
 import TestSupport
 import Testing
 
-@Suite(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"))
+@Suite(.enabled(if: TernProgram.path != nil && Shell.has("kubectl"), "needs the program and kubectl"))
 struct WrapperTests {
     private let folder: String = Shell.temporaryDirectory()
 
