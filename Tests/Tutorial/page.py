@@ -19,6 +19,7 @@ VARYING: tuple[tuple[str, str], ...] = (
     (r"\bcluster [0-9a-f]+,", "CLUSTER"),
     (r"\b(term|revision|leader|follower)( \d+)+", r"\1 N"),
     (r"\b[1-9]\d* keys", "N keys"),
+    (r"(has lost|keeps its) unsynced data.*", "UNSYNCED"),
 )
 
 
