@@ -1,4 +1,4 @@
-// What the proxy reads from requests and watches, and what faults do to them.
+// The proxy reads requests and watches, and faults change them.
 import API
 import ChaosCore
 import NIOCore

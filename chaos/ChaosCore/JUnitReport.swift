@@ -9,7 +9,7 @@ package struct JUnitReport: Sendable {
         package var milliseconds: Int
         /// The reasons why the case failed; none if it passed.
         package var failures: [String]
-        /// What was measured or printed.
+        /// The case's measurements or output.
         package var output: String
 
         package init(name: String, milliseconds: Int = 0, failures: [String] = [], output: String = "") {

@@ -2,7 +2,7 @@
 // application that fails every second request has no long pause. No I/O.
 import ChaosCore
 
-/// What one probe saw during one fault.
+/// The failures of one probe during one fault.
 package struct Outage: Sendable, Equatable {
     /// The URL or the command.
     package var probe: String

@@ -35,7 +35,7 @@ package struct MasterEvidence: Sendable {
     package var report: MasterReport?
     /// Nil if it was not tried.
     package var port: Port?
-    /// What the master advises, if it has stopped because its leader has another history.
+    /// A master gives this advice once it has stopped because its leader has another history.
     package var forkRemedy: String?
 
     package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?, port: Port? = nil) {

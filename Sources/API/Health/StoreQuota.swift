@@ -10,7 +10,7 @@ package struct StoreQuota: Sendable {
 
     /// What this master could hold.
     package let ownBytes: Int64
-    /// What the other masters could hold, by name.
+    /// The quotas of the other masters, by name.
     package private(set) var others: [String: Int64] = [:]
 
     /// `chosenBytes` is the operator's choice, and `memoryBytes` the most that this process may get.

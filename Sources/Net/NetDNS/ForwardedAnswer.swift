@@ -43,7 +43,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
         self = answer
     }
 
-    /// What a client can still use of a faulty response, so that it does not wait for a time-out. One with unreadable
+    /// Keeps the usable part of a faulty response, so that no client waits for a time-out. One with unreadable
     /// records counts as truncated, and the client asks again over TCP. An error need not repeat the question.
     private static func withoutRecords(_ message: [UInt8], _ question: DNSQuestion) -> ForwardedAnswer? {
         guard message.count >= headerBytes else { return nil }

@@ -1,4 +1,4 @@
-// What the laws expect of the masters' knowledge of nodes: with heartbeats, and after a restore.
+// Checks that well nodes stay ready, and resets the laws' memory after a restore.
 import API
 import Fencing
 import KVCore

@@ -1,4 +1,4 @@
-// What a cluster offers to faults, and which hosts a role stands for. No I/O.
+// Checks whether a cluster can take a fault, and finds the hosts of a role. No I/O.
 import ChaosCore
 
 package struct FaultTargets: Sendable {
@@ -26,7 +26,7 @@ package struct FaultTargets: Sendable {
         return fault
     }
 
-    /// What the cluster lacks for this fault.
+    /// Names the part that the cluster lacks for this fault.
     func need(of fault: TestFault) -> String? {
         switch (fault.kind, setting) {
         case (.api, .development): "the cluster of 'tern test'"

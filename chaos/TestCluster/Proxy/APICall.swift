@@ -1,4 +1,4 @@
-// What a request to the API asks for, read from its method and URL. No I/O.
+// Reads the verb and the target of an API request from its method and URL. No I/O.
 import API
 
 package struct APICall: Hashable, Sendable, CustomStringConvertible {

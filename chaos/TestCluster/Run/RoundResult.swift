@@ -1,7 +1,7 @@
-// What one round has shown. No I/O.
+// The result of one round. No I/O.
 import ChaosCore
 
-/// What a round expects of the user's programs.
+/// The user's programs must meet these expectations in a round.
 enum Promise: String, CaseIterable, Sendable {
     case start = "the operator uses the API"
     case command = "the command succeeds"
