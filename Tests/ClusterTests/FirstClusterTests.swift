@@ -146,7 +146,9 @@ struct FirstClusterTests {
             + "--bind-address 127.0.0.1 --initial-cluster m1=https://127.0.0.1:\(FreePort.take()) "
             + "--secure-port \(FreePort.take()) --controller-manager-port 0 --scheduler-port 0 --store-port"
         let refusal = Shell.run("timeout 60 \(master) \(taken)")
-        #expect(refusal.contains("port \(taken) is taken by ternPackage") && refusal.contains("with --store-port"))
+        #expect(
+            refusal.contains("port \(taken) is taken by ternPackage") && refusal.contains("with --store-port"),
+            "\(refusal)")
         let running = ChildProcess("exec \(master) \(free)", in: folder)
         defer { running.end() }
         let store = "--endpoint https://127.0.0.1:\(free) --pki-dir \(folder)/pki"

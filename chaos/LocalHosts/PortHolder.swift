@@ -39,6 +39,14 @@ package struct PortHolder {
         return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) } != 0 && errno == EADDRINUSE
     }
 
+    /// nil if the process has ended.
+    private static func parent(of process: String) -> String? {
+        do {
+            let line = try Files.text("/proc/\(process)/status").split(byte: "\n").first { $0.hasPrefix("PPid:") }
+            return line.map { String($0.drop { !$0.isNumber }) }
+        } catch { return nil }
+    }
+
     /// Finds the process that listens on `port`, by looking for the inode of its socket in `/proc/*/fd`. Returns nil
     /// if the port is free.
     package init?(host: String, port: Int) throws {
@@ -48,10 +56,12 @@ package struct PortHolder {
         let inodes = tables.flatMap { ListeningSockets.inodes(port: port, blocking: IPAddress(host), in: $0) }
         let sockets = Set(inodes.map { "socket:[\($0)]" })
         let processes = Files.names(in: "/proc").filter { $0.allSatisfy(\.isNumber) }
-        process = processes.first { process in
+        let holders = processes.filter { process in
             let folder = "/proc/\(process)/fd"
             return Files.names(in: folder).contains { Files.readLink("\(folder)/\($0)").map(sockets.contains) ?? false }
         }
+        // Children may have inherited the socket, and their numbers can be lower than their parent's.
+        process = holders.first { holder in Self.parent(of: holder).map { !holders.contains($0) } ?? false }
         guard let process else { return }
         // The process may have exited meanwhile; it then counts as unknown.
         do {
