@@ -110,6 +110,19 @@ private struct PlainTexts: SchemaLanguage {
         }
     }
 
+    @Test func `an object gets the defaults of its stored version, and keeps the fields of the served one`() {
+        let traits = CustomKind.Traits(
+            definition: "ks.g", revision: 1, edition: "1", version: "v2", storageVersion: "v1", hasOneSchema: false)
+        let kind = CustomKind(traits, schemaCache: SchemaCache(PlainTexts())) { version in
+            let old: JSON = ["size": ["type": "integer", "default": 3], "gone": ["type": "integer", "default": 1]]
+            let new: JSON = ["size": ["type": "integer"], "color": ["type": "string"]]
+            return [
+                "type": "object", "properties": ["spec": ["type": "object", "properties": version == "v1" ? old : new]]
+            ]
+        }
+        #expect(kind.converted(["spec": ["color": "red"]], storedIn: "v1")["spec"] == ["color": "red", "size": 3])
+    }
+
     @Test func `a configuration merges into a keyed list by the schema, and two appliers keep their own`() throws {
         let traits = CustomKind.Traits(
             definition: "ks.g", revision: 1, edition: "1", version: "v1", storageVersion: "v1", hasOneSchema: true)
@@ -133,7 +146,7 @@ private struct PlainTexts: SchemaLanguage {
         let kind = GroupVersionKind("g", "v1", "K")
         let resource = ResourceSchema(
             resource: GroupVersionResource("g", "v1", "ks"), kind: kind, singular: "k", isNamespaced: true, verbs: [],
-            definition: "g.v1.K", custom: CustomKind(traits, schemaCache: SchemaCache(PlainTexts())) { tree })
+            definition: "g.v1.K", custom: CustomKind(traits, schemaCache: SchemaCache(PlainTexts())) { _ in tree })
         let rules = ServerSideApply(table.adding([resource]), kind: kind)
         func config(_ spec: JSON) -> JSON {
             ["apiVersion": "g/v1", "kind": "K", "metadata": ["name": "n"], "spec": spec]

@@ -29,4 +29,26 @@ extension CustomKind {
         var normalizer = ObjectNormalizer(nil)
         return normalizer.normalize(object, schema)
     }
+
+    /// A stored object gets the present defaults of the version in which it was stored before it is converted. It is
+    /// not pruned by that version: earlier releases have stored the fields of other versions.
+    package func converted(_ object: JSON, storedIn version: String) -> JSON {
+        guard version != traits.version, !traits.hasOneSchema else { return converted(object) }
+        var normalizer = ObjectNormalizer(nil)
+        return converted(Self.completed(object, from: normalizer.normalize(object, schema(of: version))))
+    }
+
+    /// `object` with the members that only `defaulted` has.
+    private static func completed(_ object: JSON, from defaulted: JSON) -> JSON {
+        if case .array(let items) = object, case .array(let filled) = defaulted, items.count == filled.count {
+            return .array(zip(items, filled).map { completed($0, from: $1) })
+        }
+        guard let members = object.object, let filled = defaulted.object else { return object }
+        var rest: [String: JSON] = Dictionary(filled.map { ($0.key, $0.value) }) { first, _ in first }
+        let kept: [JSONObject.Member] = members.map { member in
+            let value: JSON? = rest.removeValue(forKey: member.key).map { completed(member.value, from: $0) }
+            return JSONObject.Member(key: member.key, value: value ?? member.value)
+        }
+        return .object(JSONObject(uniqueMembers: kept + filled.filter { rest[$0.key] != nil }))
+    }
 }

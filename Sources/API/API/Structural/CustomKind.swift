@@ -73,21 +73,23 @@ package final class CustomKind: Sendable {
 
     package let traits: Traits
     private let schemaCache: SchemaCache
-    private let loadSchema: @Sendable () -> JSON
+    private let loadSchema: @Sendable (_ version: String) -> JSON
 
-    /// `loadSchema` reads the version's `openAPIV3Schema` from the stored definition.
-    package init(_ traits: Traits, schemaCache: SchemaCache, load loadSchema: @escaping @Sendable () -> JSON) {
+    /// `loadSchema` reads a version's `openAPIV3Schema` from the stored definition.
+    package init(_ traits: Traits, schemaCache: SchemaCache, load loadSchema: @escaping @Sendable (String) -> JSON) {
         self.traits = traits
         self.schemaCache = schemaCache
         self.loadSchema = loadSchema
     }
 
     /// The `openAPIV3Schema` as it is written in the CRD.
-    package var source: JSON { loadSchema() }
+    package var source: JSON { loadSchema(traits.version) }
 
     /// The parsed form of `source`.
-    package var schema: StructuralSchema {
-        schemaCache.schema("\(traits.definition) \(traits.edition) \(traits.version)") { loadSchema() }
+    package var schema: StructuralSchema { schema(of: traits.version) }
+
+    func schema(of version: String) -> StructuralSchema {
+        schemaCache.schema("\(traits.definition) \(traits.edition) \(version)") { loadSchema(version) }
     }
 
     /// Whether an object that was stored at this revision needs no pruning or defaulting when it is read. That holds if

@@ -32,8 +32,7 @@ package enum Definition {
             traits.listKind = tree["status", "acceptedNames", "listKind"]?.string
             traits.isTerminating = hasCondition("Terminating", tree) || tree.isBeingDeleted
             readTraits(version, tree, &traits)
-            let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv)
-            }
+            let custom = CustomKind(traits, schemaCache: schemaCache) { schema($0, in: kv) }
             return resource(version, tree, custom)
         }
     }

@@ -134,7 +134,7 @@ package struct StoredObject: Sendable {
 
     private func withCurrentDefinition(_ tree: JSON, _ resource: ResourceSchema) -> JSON {
         guard let custom = resource.custom, !resource.isServedAsStored(self) else { return tree }
-        return custom.converted(tree)
+        return custom.converted(tree, storedIn: version.isEmpty ? custom.traits.firstStoredVersion : version)
     }
 
     /// Writes the whole object: `{"kind":...,"apiVersion":...,"metadata":...}`.
