@@ -42,6 +42,25 @@ import Testing
         await server.stop()
     }
 
+    @Test func `watchers see a pod without a node as terminating before it goes`() async throws {
+        let server = try await TestServer()
+        let pods = "/api/v1/namespaces/default/pods"
+        _ = try server.json(
+            "POST", "/api/v1/namespaces/default/serviceaccounts", body: ["metadata": ["name": "default"]])
+        let pod: JSON = ["metadata": ["name": "a"], "spec": ["containers": [["name": "c", "image": "i"]]]]
+        let created = try server.json("POST", pods, body: pod)
+        try #require(created.status == 201, "\(created.body)")
+        let watch = try server.watch("\(pods)?watch=1&resourceVersion=\(created.body.resourceVersion)")
+        let answer = try server.json("DELETE", "\(pods)/a")
+        #expect(try server.json("GET", "\(pods)/a").status == 404)
+        let events = try await watch.events { $0.last?["type"] == "DELETED" }
+        watch.end()
+        #expect(events.map { $0["type"]?.string } == ["MODIFIED", "DELETED"])
+        #expect(events.allSatisfy { $0["object"]?.isBeingDeleted == true })
+        #expect(answer.body.resourceVersion == events.last?["object"]?.resourceVersion)
+        await server.stop()
+    }
+
     @Test func `one account cannot take all watches, and another still gets one`() async throws {
         let server = try await TestServer(limits: { $0.watchersMax = 4 })
         let role: JSON = [

@@ -110,7 +110,7 @@ extension Removal {
             return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now)
         }
         if grace == 0 && !hasFinalizers {
-            // Marks a pod anyway, so that the response shows its deletion time and a grace period of 0.
+            // Marks a pod anyway, so that watchers and the response show its deletion time and a grace period of 0.
             if object.kind == "Pod" { Self.markForDeletion(&object, grace: 0, now: now) }
             return .remove(object)
         }

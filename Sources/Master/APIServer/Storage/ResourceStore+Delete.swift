@@ -10,10 +10,39 @@ import Objects
 extension ResourceStore {
     /// Deletes one object.
     func delete(_ call: WriteCall, _ removal: Removal) async throws(StatusError) -> WriteOutcome {
-        try await commit(call) { (view) throws(StatusError) in
+        let outcome: WriteOutcome = try await commit(call) { (view) throws(StatusError) in
             // Uses the version in which the object is stored, so that no conversion webhook is needed.
             try planDelete(inStoredVersion(call, view), removal, view)
         }
+        return try await completeRemoval(call, outcome)
+    }
+
+    /// Removes a pod that a deletion has just marked. If this master dies first, the pod's kubelet or the collector of
+    /// pods does it.
+    func completeRemoval(_ call: WriteCall, _ marked: WriteOutcome) async throws(StatusError) -> WriteOutcome {
+        guard marked.awaitsRemoval else { return marked }
+        do { return try await removeMarked(call, marked) } catch {
+            throw Status.timeout("the pod is marked for deletion, but its removal was not confirmed")
+        }
+    }
+
+    private func removeMarked(_ call: WriteCall, _ marked: WriteOutcome) async throws(StatusError) -> WriteOutcome {
+        // The mark may have been confirmed before this master applied it.
+        if let written = Int64(marked.object.resourceVersion), store.view().revision.rawValue < written {
+            try await store.barrier()
+        }
+        var outcome: WriteOutcome = marked
+        outcome.isRemoved = true
+        while let record = store.view().get(call.key),
+            StoredObject(record.value, revision: record.modRevision)?.tree(call.resource)?.uid == marked.object.uid
+        {
+            var txn = Txn(compares: [.modRevision(of: call.key, is: record.modRevision)], success: [.delete(call.key)])
+            txn.isPartOfDeletion = true
+            let result: TxnResult = try await store.propose(txn, fence: call.fence)
+            if result.succeeded { return outcome.stamped(result.revision) }
+            if store.view().revision < result.revision { try await store.barrier() }
+        }
+        return outcome
     }
 
     /// Plans a deletion. `change` makes further changes to the object, which are written with the deletion marks.
@@ -43,7 +72,13 @@ extension ResourceStore {
             defaultPropagation: behavior.defaultPropagation,
             now: write.now)
         if case .unchanged(let object) = decision, changed != stored { decision = .keep(object) }
+        // As in Kubernetes, watchers see every pod with a deletion time before it goes.
+        var awaitsRemoval: Bool = false
+        if case .remove(let object) = decision, call.gvr == .pods, !stored.isBeingDeleted, !call.isDryRun {
+            (decision, awaitsRemoval) = (.keep(object), true)
+        }
         var plan = planDecision(call, decision, kv, write, behavior, view)
+        plan.outcome.awaitsRemoval = awaitsRemoval
         plan.annotations = admission.annotations
         return plan
     }

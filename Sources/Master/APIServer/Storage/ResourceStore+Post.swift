@@ -77,12 +77,13 @@ extension ResourceStore {
         deletion.subresource = ""
         deletion.isDryRun = removal.isDryRun
         let (deleteCall, deleteOptions, now) = (deletion, removal, now())
-        _ = try await commit(call) { (view) throws(StatusError) in
+        let marked: WriteOutcome = try await commit(call) { (view) throws(StatusError) in
             let notes = try admitPosted(call, .create, eviction, view).notes
             var plan = try planEviction(deleteCall, deleteOptions, view, now: now)
             plan.annotations += notes.annotations
             return plan
         }
+        _ = try await completeRemoval(deleteCall, marked)
         return WriteOutcome(object: Status.created(), isCreated: true)
     }
 }

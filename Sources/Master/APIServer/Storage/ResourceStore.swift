@@ -149,6 +149,8 @@ struct WriteOutcome: Sendable {
     var isCreated = false
     /// The object is not in the store any more.
     var isRemoved = false
+    /// The write has marked a pod that `completeRemoval` must now remove.
+    var awaitsRemoval: Bool = false
 }
 
 /// A decided write: the transaction to propose, and the answer when it is done.
