@@ -89,4 +89,30 @@ struct RestoredStoreTests {
         client.put(.nodes, off)
         #expect(try await agent.confirm(pod, client))
     }
+
+    @Test func `a fenced pod waits when the node's Lease has gone back`() async throws {
+        let client = MemoryClient()
+        let pod = client.put(.pods, Self.pod(version: 1))
+        var lease = client.put(.leases, ["metadata": ["name": "a", "namespace": "kube-node-lease"]])
+        let agent = FenceAgent(node: "a", logger: Logger(label: "test")) { _ in }
+        agent.didRenew(agent.willRenew(&lease), stored: lease)
+        #expect(try await agent.confirm(pod, client))
+        agent.forget(pod.uid)
+        lease["metadata", "resourceVersion"] = "5000"
+        agent.didRenew(agent.willRenew(&lease), stored: lease)
+        await #expect(throws: StatusError.self) { try await agent.confirm(pod, client) }
+    }
+
+    @Test func `a forgotten pod is killed before any doubting worker starts one`() throws {
+        let second: Int64 = 1_000_000_000
+        var lease: JSON = ["spec": ["renewTime": "1970-01-01T00:00:00.000000Z"]]
+        lease[note: .witnesses] = ["b"]
+        #expect(RollbackDoubt(lease, acknowledged: nil, now: 0, wallTime: 30 * second) == nil)
+        var doubt = try #require(RollbackDoubt(lease, acknowledged: nil, now: 0, wallTime: 40 * second))
+        doubt.saw(strays: ["u"], at: second)
+        #expect(doubt.doomed.isEmpty && doubt.permitEndMax == FenceTerms.permit)
+        doubt.saw(strays: ["u"], at: 16 * second)
+        #expect(doubt.doomed == ["u"] && doubt.permitEndMax == .max && !doubt.isSwept)
+        #expect(doubt.holdsStarts(at: 38 * second) && !doubt.holdsStarts(at: 40 * second))
+    }
 }

@@ -39,6 +39,9 @@ package final class FenceAgent: Sendable {
         var confirmed: Set<String> = []
         var testimony: UInt64 = .random(in: 0 ... .max)
         var lastContact: Int64 = Clock.sinceBoot()
+        /// The Lease's version after the last renewal.
+        var acknowledged: Int64?
+        var doubt: RollbackDoubt?
 
         var hasLostMasters: Bool { Clock.sinceBoot() - lastContact > FenceTerms.contactMax }
     }
@@ -62,7 +65,7 @@ package final class FenceAgent: Sendable {
 
     /// A Lease that went with its Node has taken the list of fenced pods with it. So each pod is looked up once under
     /// each Lease. A restore deletes the Lease too. Returns false before the first renewal. Throws if the pod is gone,
-    /// or while a node has not reported since a restore.
+    /// while a node has not reported since a restore, or while the store may have gone back.
     package func confirm(_ pod: JSON, _ client: any ObjectClient) async throws(StatusError) -> Bool {
         if state.withLock({ $0.confirmed.contains(pod.uid) }) { return true }
         guard let lease = state.withLock({ $0.lease }) else { return false }
@@ -71,10 +74,41 @@ package final class FenceAgent: Sendable {
             throw Status.notFound(.pods, pod.name)
         }
         try await FenceReport.requireAll(client)
+        try await requireNoDoubt(client)
         return state.withLock { state in
             if state.lease == lease { state.confirmed.insert(pod.uid) }
             return state.lease == lease
         }
+    }
+
+    /// The pod may have come from a store that went back after the last renewal, so this reads the Lease.
+    private func requireNoDoubt(_ client: any ObjectClient) async throws(StatusError) {
+        let acknowledged: Int64? = state.withLock { $0.acknowledged }
+        do throws(StatusError) {
+            examine(try await client.get(.leases, namespace: "kube-node-lease", name: node), acknowledged)
+        } catch { if !error.isNotFound { throw error } }
+        guard state.withLock({ $0.doubt?.holdsStarts(at: Clock.sinceBoot()) }) == true else { return }
+        let message: String = "the masters' record of this node was old, so another node may still run the pod"
+        throw Status.failure("Fencing", "\(message); it starts within a minute", code: 409)
+    }
+
+    /// Takes the stored Lease, after a renewal has failed on it.
+    package func didFind(_ lease: JSON) { examine(lease, state.withLock { $0.acknowledged }) }
+
+    private func examine(_ lease: JSON, _ acknowledged: Int64?) {
+        guard
+            let doubt = RollbackDoubt(lease, acknowledged: acknowledged, now: Clock.sinceBoot(), wallTime: Clock.now())
+        else { return }
+        state.withLock { ($0.doubt, $0.confirmed) = (doubt, []) }
+        logger.notice("fencing: the masters' record of this node is old, so fenced pods wait before they start")
+    }
+
+    private func sweep(_ client: any ObjectClient, _ running: @Sendable () throws -> [String]) async {
+        guard state.withLock({ $0.doubt?.isSwept }) == false else { return }
+        do {
+            let strays: [String] = try await FenceReport.strays(among: try running(), on: node, client)
+            state.withLock { $0.doubt?.saw(strays: strays, at: Clock.sinceBoot()) }
+        } catch { logger.info("fencing: the node cannot compare its pods with the masters' record: \(error)") }
     }
 
     package func forget(_ uid: String) { state.withLock { _ = $0.confirmed.remove(uid) } }
@@ -94,6 +128,7 @@ package final class FenceAgent: Sendable {
             (state.declared, state.lastContact) = ([renewal.witnesses], Clock.sinceBoot())
             if state.lease != stored.uid { (state.lease, state.confirmed) = (stored.uid, []) }
             state.permit.fenced = Set(stored[note: .fenced] ?? [])
+            state.acknowledged = Int64(stored.resourceVersion)
             prolong(&state, from: renewal.began)
         }
     }
@@ -120,6 +155,7 @@ package final class FenceAgent: Sendable {
         var reported: String?
         var lastObstacle: String = ""
         repeat {
+            await sweep(client, running)
             guard let lease = state.withLock({ $0.lease }), lease != reported else { continue }
             var obstacle: String = ""
             do {
@@ -136,7 +172,8 @@ package final class FenceAgent: Sendable {
     }
 
     private func prolong(_ state: inout State, from began: Int64) {
-        state.permit.end = max(state.permit.end, began + FenceTerms.permit)
+        state.permit.end = max(state.permit.end, min(began + FenceTerms.permit, state.doubt?.permitEndMax ?? .max))
+        state.permit.fenced.formUnion(state.doubt?.doomed ?? [])
         publish(state.permit)
     }
 

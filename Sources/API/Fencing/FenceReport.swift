@@ -36,15 +36,22 @@ package enum FenceReport {
     ) async throws(StatusError) -> [String] {
         let stored: JSON = try await client.get(.nodes, namespace: nil, name: node)
         guard stored.labels[label] != nil else { return [] }
-        let options: ListOptions = ListOptions(fieldSelector: "spec.nodeName=\(node)")
-        let own: [JSON] = try await client.list(.pods, namespace: nil, options).items.filter { belongs($0, to: node) }
-        let strays: [String] = Set(running).subtracting(own.map(\.uid)).sorted()
+        let strays: [String] = try await Self.strays(among: running, on: node, client)
         guard strays.isEmpty else { return strays }
         // The version keeps the patch from answering a later restore.
         var patch: JSON = ["metadata": ["resourceVersion": .string(stored.resourceVersion)]]
         patch["metadata", "labels"] = [label: .null]
         _ = try await client.patch(.nodes, namespace: nil, name: node, subresource: nil, type: .merge, patch)
         return []
+    }
+
+    /// The UIDs of those running pods that the cluster does not assign to `node`.
+    static func strays(
+        among running: [String], on node: String, _ client: any ObjectClient
+    ) async throws(StatusError) -> [String] {
+        let options: ListOptions = ListOptions(fieldSelector: "spec.nodeName=\(node)")
+        let own: [JSON] = try await client.list(.pods, namespace: nil, options).items.filter { belongs($0, to: node) }
+        return Set(running).subtracting(own.map(\.uid)).sorted()
     }
 
     /// Whether `node` may run the pod. A restore can bring back a pod from before it had a node.

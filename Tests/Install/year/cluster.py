@@ -73,7 +73,6 @@ class Cluster:
         self.snapshot: Moment | None = None  # the last one, while members, addresses and keys are the same
         self.pods_max: int = 110
         self.has_settings: bool = False
-        self.beats_judged: int = 0
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
 
     def __getitem__(self, name: str) -> Machine:

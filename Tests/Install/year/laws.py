@@ -25,9 +25,9 @@ def beats() -> list[str]:
     return (SHARED / "beats").read_text().split("\n")[:-1]
 
 
-def one_writer(cluster: Cluster) -> None:
+def one_writer() -> None:
     """A container that writes again after another one has written ran beside it. This needs no clock."""
-    turns = [writer for writer, _ in itertools.groupby(beats()[cluster.beats_judged :])]
+    turns = [writer for writer, _ in itertools.groupby(beats())]
     twice = sorted(writer for writer in set(turns) if turns.count(writer) > 1)
     require(not twice, Law.ONE_WRITER, f"{twice} took {len(turns) - len(set(turns))} turns with another writer")
 
@@ -106,7 +106,7 @@ def follow_verdict(cluster: Cluster, tried: set[str]) -> None:
                 return
 
 
-def settle(cluster: Cluster, counts_writers: bool = True) -> None:
+def settle(cluster: Cluster) -> None:
     """Returns as soon as all laws hold."""
     tried: set[str] = set()
     for number in range(1, ROUNDS + 1):
@@ -123,8 +123,7 @@ def settle(cluster: Cluster, counts_writers: bool = True) -> None:
                 if error.law is Law.WRITES:
                     raise
                 trouble = error
-            if counts_writers:
-                one_writer(cluster)
+            one_writer()
             if not trouble:
                 return
             print(f"    not yet: {trouble}", file=cluster.log, flush=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 import load
 from api import API, CORE
 from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
-from laws import beats, require, setting_holds, settle
+from laws import require, setting_holds, settle
 from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host, together
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
 
@@ -343,9 +343,8 @@ def rollback(cluster: Cluster, step: Step) -> None:
         cluster.boot([machine])
         if eventually(lambda: has_forked(machine)):
             cluster.run(machine, f"rm -rf {STORE}.forked; mv {STORE} {STORE}.forked; systemctl start tern-master")
-    # The manual says that fenced pods do not wait here.
-    settle(cluster, counts_writers=False)
-    cluster.beats_judged, cluster.snapshot = len(beats()), None
+    settle(cluster)
+    cluster.snapshot = None
 
 
 def has_forked(master: Machine) -> bool:

@@ -133,7 +133,9 @@ package struct NodeLease {
         } catch  where error.code == 409 || error.isNotFound {
             // Reread the Lease and retry. It already existed, an earlier response was lost, or it was deleted with its
             // Node.
-            lease = try await write(try await fetchLease() ?? emptyLease, owner)
+            let found: JSON? = try await fetchLease()
+            if let found { fence?.didFind(found) }
+            lease = try await write(found ?? emptyLease, owner)
         }
     }
 
