@@ -1,6 +1,7 @@
 // Which writes are planned on their connection's event loop.
 import API
 import APIServer
+import Admission
 import KVCore
 import KVReplica
 import NIOCore
@@ -41,15 +42,25 @@ import Testing
         await server.stop()
     }
 
-    @Test(arguments: ["mutating", "validating"], ["admissionpolicies", "webhookconfigurations"])
-    func `a policy or a webhook moves writes off the loop`(phase: String, plural: String) async throws {
-        let server = try await TestServer()
-        let resource = GroupVersionResource("admissionregistration.k8s.io", "v1", phase + plural)
-        let key = StoreKey.object(resource, namespace: nil, name: "a")
-        let value = StoredObject.encode(["metadata": ["name": "a"]])
+    @Test(arguments: ["mutating", "validating"])
+    func `a webhook moves only the writes that it can match off the loop`(phase: String) async throws {
+        let (server, admissions) = (try await TestServer(), LiveAdmissionRegistry())
         let store: any ReplicatedStore = server.replica
+        func ignores(_ resource: GroupVersionResource) -> Bool {
+            admissions.ignores(resource, subresource: "", store.view(), .standard)
+        }
+        _ = admissions.current(store.view(), .standard)
+        #expect(ignores(.pods))
+        let resource = GroupVersionResource("admissionregistration.k8s.io", "v1", phase + "webhookconfigurations")
+        let rule: JSON = [
+            "operations": ["UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "scope": "*"
+        ]
+        let value = StoredObject.encode(["metadata": ["name": "a"], "webhooks": [["name": "a.b.c", "rules": [rule]]]])
+        let key = StoreKey.object(resource, namespace: nil, name: "a")
         _ = try await store.propose(Txn(success: [.put(key, value)]), fence: nil)
-        #expect(try !staysOnLoop(server))
+        #expect(!ignores(.configMaps), "the webhook is not compiled yet")
+        _ = admissions.current(store.view(), .standard)
+        #expect(ignores(.configMaps) && !ignores(.pods))
         await server.stop()
     }
 }

@@ -40,7 +40,7 @@ extension APIServer {
         let executor: (any TaskExecutor)? =
             exchange.path.resource == "leases"
             ? configuration.leaseExecutor
-            : writePlacement.executor(for: exchange, objects.store.view(), writes: accountLimits.writes.total)
+            : writePlacement.executor(for: exchange, objects, writes: accountLimits.writes.total)
         return Task(executorPreference: executor) {
             do throws(StatusError) { try await work() } catch { exchange.fail(error) }
         }

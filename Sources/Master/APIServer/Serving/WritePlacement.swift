@@ -28,11 +28,6 @@ package struct WritePlacement: Sendable {
     private static let writesMax: Int = 64
     /// Frequent writes, whose plans run no expression of the client's and visit few other objects.
     private static let resources: Set<String> = ["configmaps", "secrets", "pods", "events", "endpoints"]
-    /// The objects whose CEL expressions run in a plan.
-    private static let admissionRanges: [KeyRange] = [
-        "mutatingadmissionpolicies", "validatingadmissionpolicies", "mutatingwebhookconfigurations",
-        "validatingwebhookconfigurations"
-    ].map { (plural: String) -> KeyRange in .prefix(Key("/registry/admissionregistration.k8s.io/\(plural)/")) }
 
     private var executors: [ObjectIdentifier: LoopExecutor] = [:]
 
@@ -43,16 +38,20 @@ package struct WritePlacement: Sendable {
     }
 
     /// The executor of the request's own loop; nil if the write belongs on the pool.
-    func executor(for exchange: Exchange, _ view: KVView, writes: Int) -> (any TaskExecutor)? {
-        guard Self.staysOnLoop(exchange.request, exchange.path, view, writes: writes) else { return nil }
+    func executor(for exchange: Exchange, _ objects: ResourceStore, writes: Int) -> (any TaskExecutor)? {
+        let (view, path) = (objects.store.view(), exchange.path)
+        let resource: GroupVersionResource = GroupVersionResource(path.group, path.version, path.resource)
+        // Webhooks and policies may run CEL expressions in the plan.
+        guard Self.staysOnLoop(exchange.request, path, view, writes: writes),
+            objects.admissions.ignores(resource, subresource: path.subresource, view, exchange.schema)
+        else { return nil }
         return executors[ObjectIdentifier(exchange.response.eventLoop)]
     }
 
-    /// Whether the plan is sure to be short. `writes` is the number of writes under way.
+    /// Whether the built-in plan is sure to be short. `writes` is the number of writes under way.
     package static func staysOnLoop(_ request: HTTPRequest, _ path: RequestPath, _ view: KVView, writes: Int) -> Bool {
         guard writes <= writesMax, path.group.isEmpty, resources.contains(path.resource),
-            path.subresource.isEmpty || path.subresource == "status", isSmall(request, verb: path.verb),
-            admissionRanges.allSatisfy({ view.count($0) == 0 })
+            path.subresource.isEmpty || path.subresource == "status", isSmall(request, verb: path.verb)
         else { return false }
         if path.name.isEmpty { return true }
         let resource: GroupVersionResource = GroupVersionResource("", path.version, path.resource)

@@ -153,4 +153,17 @@ package final class LiveAdmissionRegistry: Sendable {
             return rebuilt
         }
     }
+
+    /// Whether no webhook or policy can match a create or an update of a namespaced resource. This compiles nothing
+    /// and waits for no lock, so it is false after a change until a write has called `current`.
+    package func ignores(
+        _ resource: GroupVersionResource, subresource: String, _ view: KVView, _ schema: SchemaTable
+    ) -> Bool {
+        guard let compiled = registry.withLockIfAvailable({ $0 }) ?? nil, compiled.revision >= changes.stamp(in: view)
+        else { return false }
+        return [WriteRequest.Operation.create, .update].allSatisfy { operation in
+            let shape: RequestShape = RequestShape(operation, resource, subresource: subresource, isInNamespace: true)
+            return compiled.candidates(shape, schema) == nil
+        }
+    }
 }
