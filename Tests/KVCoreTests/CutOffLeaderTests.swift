@@ -63,6 +63,23 @@ func `a leader that is cut off and has a successor appends no proposal`(_ number
     #expect(lab.leader != old)
 }
 
+@Test func `a leader abandons requests only without a majority, and an appended write stays unknown`() {
+    var lab = ReplicaLab(3)
+    let leader = lab.elect()
+    lab.put("opens the session", at: leader)
+    lab.mute = Set(lab.cores.indices).subtracting([leader])
+    let appended = lab.propose(command, at: leader)
+    lab.pass(10)
+    lab.cores[leader].abandonRequests()
+    lab.pass(150)
+    let held = lab.propose(command, at: leader)
+    lab.pass(10)
+    #expect(lab.outcomes[appended] == nil && lab.outcomes[held] == nil)
+    lab.cores[leader].abandonRequests()
+    lab.pass(10)
+    #expect(failure(lab.outcomes[appended]) == .unknownOutcome && failure(lab.outcomes[held]) == .noLeader)
+}
+
 @Test func `proposals wait while no follower answers, and go on with the first answer`() {
     var lab = ReplicaLab(3)
     let leader = lab.elect()

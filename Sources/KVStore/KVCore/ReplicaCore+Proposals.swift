@@ -401,6 +401,15 @@ extension ReplicaCore {
         proposals.requeue(serial)
     }
 
+    /// Ends all waiting requests as their timeouts would, unless this replica is in contact with a majority.
+    package mutating func abandonRequests() {
+        guard raft.leader == nil || raft.mayBeDeposed else { return }
+        for (serial, proposal) in proposals.pending.sorted(by: { $0.key < $1.key }) {
+            finish(serial, .failure(proposal.wasEverSent ? .unknownOutcome : .noLeader))
+        }
+        for read in reads.takeExpired(now) { output.reads.append((read.ticket, .noLeader)) }
+    }
+
     /// Fails all pending proposals and reads, because the replica is shutting down.
     package mutating func failAll() {
         batchKeepAlives()

@@ -288,6 +288,12 @@ package final class Replica: Sendable {
     /// Whether this member's disk keeps it behind the others. It stays true for a second, across the end of a slow sync.
     package var isTrailing: Bool { loop.status.withLock { $0.lastTrailedAt }.map { .now - $0 < .seconds(1) } ?? false }
 
+    /// The term of the leader with which this member is in contact; nil without a majority.
+    package var servingTerm: Term? { loop.status.withLock { $0.leader == nil || $0.mayBeDeposed ? nil : $0.term } }
+
+    /// Fails the requests that wait for a majority, unless there is one again.
+    package func abandonRequests() { loop.post(.run { $0?.core.abandonRequests() }) }
+
     /// Equals `status.leaderlessSince`, without copying the whole status.
     package var leaderlessSince: ContinuousClock.Instant? { loop.status.withLock { $0.leaderlessSince } }
 

@@ -43,6 +43,7 @@ extension ReplicaLoop {
         status.revision = numbers.revision
         status.compactRevision = numbers.compactRevision
         status.leaderlessSince = leaderlessSince
+        status.mayBeDeposed = core.raft.mayBeDeposed
         status.syncSeconds = Double(core.raft.sustainedSyncTicks) * Double(core.limits.tickMilliseconds) / 1000
         status.writeDelayMilliseconds = Int64(core.raft.writeDelayTicks) * core.limits.tickMilliseconds
         if core.raft.isTrailing { status.lastTrailedAt = .now }

@@ -67,6 +67,8 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
+    /// Whether this member leads, but has heard no majority for an election's timeout.
+    package var mayBeDeposed: Bool = false
     /// See `RaftCore.writeDelayTicks`.
     package var writeDelayMilliseconds: Int64 = 0
     /// See `RaftCore.sustainedSyncTicks`.

@@ -63,6 +63,7 @@ package struct APIServerConfiguration: Sendable {
     package var tracer: Tracer?
     /// The health of the KMS plugins that encrypt values.
     package var plugins: PluginHealth = { nil }
+    package var terms: TermExchange?
     /// Watches the loops of this process.
     package var monitor: LoopMonitor?
     /// The front-proxy client certificate. Aggregated API servers trust the `X-Remote-User` headers because of it.
@@ -151,7 +152,8 @@ package final class APIServer: HTTPService {
         writePlacement = WritePlacement(group)
         slowRequests = SlowRequests(logger)
         health = HealthChecks(
-            store: store, confirmer: objects.confirmer, plugins: configuration.plugins, monitor: configuration.monitor)
+            store: store, confirmer: objects.confirmer, plugins: configuration.plugins, monitor: configuration.monitor,
+            terms: configuration.terms)
         registerStorageMetrics()
     }
 

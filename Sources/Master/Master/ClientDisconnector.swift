@@ -1,9 +1,11 @@
 // Disconnects clients gracefully from a master that has no leader, so that a load balancer routes them to a master that
-// can serve them. The master cannot know whether another one has a leader, so it repeats this at growing intervals. If
-// no master has a leader, clients reconnect and get 503. A master whose disk keeps it behind does the same.
+// can serve them. It does so at once if a balancer says that another master has a leader, and otherwise at growing
+// intervals. If no master has a leader, clients reconnect and get 503. A master whose disk keeps it behind does the same.
+import API
 import KVCore
 import KVReplica
 import Logging
+import Raft
 import Synchronization
 
 final class ClientDisconnector: Sendable {
@@ -14,8 +16,10 @@ final class ClientDisconnector: Sendable {
 
     private let replica: Replica
     private let logger: Logger
-    private let disconnectClients: @Sendable () -> Void
     private struct State {
+        var disconnect: (@Sendable () -> Void)?
+        /// Whether a balancer's word has sent the clients away since the master last had a leader.
+        var hasYielded: Bool = false
         /// The task that disconnects clients. It runs only while there is no leader.
         var task: Task<Void, Never>?
         var isStopped = false
@@ -23,10 +27,39 @@ final class ClientDisconnector: Sendable {
     }
     private let state = Mutex(State())
 
-    init(_ replica: Replica, _ logger: Logger, _ disconnectClients: @escaping @Sendable () -> Void) {
+    init(_ replica: Replica, _ logger: Logger) {
         self.replica = replica
         self.logger = logger
-        self.disconnectClients = disconnectClients
+    }
+
+    private func disconnectClients() { state.withLock { $0.disconnect }?() }
+
+    /// The term for a health response. `elsewhere` is the term of a leader that the asking balancer has found. Anybody
+    /// may claim one, so it has no effect on a master that has a majority.
+    func term(hearing elsewhere: UInt64?) -> UInt64 {
+        if let term = replica.servingTerm { return term.rawValue }
+        if let elsewhere, isLeftBehind(by: Term(elsewhere)), !state.withLock({ exchange(&$0.hasYielded, with: true) }) {
+            logger.info("other masters have a leader: sending the clients and their waiting requests there")
+            disconnectClients()
+            Task { await abandonRequests() }
+        }
+        return LeaderHeader.noTerm
+    }
+
+    /// Others may believe in a lost leader until their own timeouts, so this master's own term counts only after those.
+    private func isLeftBehind(by term: Term) -> Bool {
+        guard term == replica.term, let since = replica.leaderlessSince else { return term > replica.term }
+        let settings: ReplicaConfiguration = replica.configuration
+        return .now - since > .milliseconds(Int64(settings.raft.electionTicksMax) * settings.tickMilliseconds)
+    }
+
+    /// Only a connection that is already closing makes its client repeat a refused request. The second turn is for
+    /// requests that were on their way.
+    private func abandonRequests() async {
+        for pause in [Duration.milliseconds(10), .milliseconds(100)] {
+            do { try await Task.sleep(for: pause) } catch { return }
+            replica.abandonRequests()
+        }
     }
 
     /// The pause before clients are disconnected again. It equals the time without a leader so far, between 1 and 30
@@ -36,7 +69,8 @@ final class ClientDisconnector: Sendable {
     }
 
     /// Follows leadership changes from now on.
-    func start() {
+    func start(_ disconnect: @escaping @Sendable () -> Void) {
+        state.withLock { $0.disconnect = disconnect }
         state.withLock { $0.diskWatch = Task { await self.watchDisk() } }
         replica.onLeadership { [weak self] leadership in
             if case .following(leader: nil) = leadership { self?.leaderLost() } else { self?.leaderFound() }
@@ -44,7 +78,7 @@ final class ClientDisconnector: Sendable {
     }
 
     func stop() {
-        state.withLock { $0.isStopped = true }
+        state.withLock { ($0.isStopped, $0.disconnect) = (true, nil) }
         state.withLock { $0.diskWatch.take() }?.cancel()
         leaderFound()
     }
@@ -69,7 +103,10 @@ final class ClientDisconnector: Sendable {
         }
     }
 
-    private func leaderFound() { state.withLock { $0.task.take() }?.cancel() }
+    private func leaderFound() {
+        state.withLock { $0.hasYielded = false }
+        state.withLock { $0.task.take() }?.cancel()
+    }
 
     /// Asks the clients to reconnect, at growing intervals. The task is cancelled when there is a leader again.
     private func run() async {

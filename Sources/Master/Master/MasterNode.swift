@@ -117,6 +117,8 @@ package final class MasterNode: Sendable {
         settings.tracer = tracer
         watchdog = LoopWatchdog(configuration, replica, logger)
         settings.monitor = watchdog.monitor
+        clientDisconnector = ClientDisconnector(replica, logger)
+        settings.terms = { [clientDisconnector] in clientDisconnector.term(hearing: $0) }
         if let encryption { settings.plugins = { encryption.health } }
         var policies = Self.policies(configuration, identity, metrics)
         openIDTokens = OpenIDTokens(
@@ -160,10 +162,6 @@ package final class MasterNode: Sendable {
             ).all())
         recordUpdater = ClusterRecordUpdater(
             directory: configuration.identityDirectory, replica: replica, logger: logger)
-        clientDisconnector = ClientDisconnector(replica, logger) { [http, server] in
-            http.dismissClients()
-            server.dismissClients()
-        }
     }
 
     /// Opens the replica, then the API; returns when the API accepts requests.
@@ -189,7 +187,10 @@ package final class MasterNode: Sendable {
         trials.start()
         leaderTasks.prepare()
         recordUpdater.start()
-        clientDisconnector.start()
+        clientDisconnector.start { [http, server] in
+            http.dismissClients()
+            server.dismissClients()
+        }
         // The verdict would warn a test suite that it has one master and no backups.
         if configuration.standIn == nil {
             service.health.start(

@@ -43,6 +43,10 @@ package enum BackendHealth: Hashable, Sendable {
     case cutOff
     /// No response in time, or a bad one.
     case failed
+    /// It has failed, and the other backends have given it up too. No second probe is needed.
+    case replaced
+
+    var hasAnswered: Bool { self == .healthy || self == .cutOff }
 }
 
 package struct BackendTable: Sendable {
@@ -51,6 +55,9 @@ package struct BackendTable: Sendable {
     /// The number of failed probes, about 3 s, after which a backend that refuses connections loses its existing ones.
     /// A stopping server accepts no new connections but still answers the requests in flight.
     package static let drainingProbes = 10
+
+    /// So many probes follow each other quickly when a backend is cut off. They outlast an election.
+    package static let urgentProbes: Int = 25
 
     private struct Row: Sendable {
         var state = BackendState.active
@@ -62,7 +69,9 @@ package struct BackendTable: Sendable {
         /// The number of recently closed connections. They count as load too; otherwise a backend that fails fast would
         /// look like the least loaded.
         var recentlyClosed = 0
-        var isCutOff = false
+        /// The probes in a row that found the backend cut off.
+        var cutOffProbes: Int = 0
+        var isCutOff: Bool { cutOffProbes > 0 }
         /// Whether the balancer has closed this backend's connections since the backend failed.
         var isDisconnected = false
         /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
@@ -91,6 +100,11 @@ package struct BackendTable: Sendable {
 
     /// Whether a backend that is not marked as failed has failed its last probe. The next probe should then come soon.
     package var hasSuspectBackend: Bool { rows.values.contains { $0.state != .failed && $0.failures > 0 } }
+
+    /// Whether clients may be waiting at a backend that has just been cut off.
+    package var hasStrandedClients: Bool {
+        rows.values.contains { $0.isHealthy && $0.connections > 0 && (1...Self.urgentProbes).contains($0.cutOffProbes) }
+    }
 
     var hasHealthyBackend: Bool { rows.values.contains(where: \.isHealthy) }
 
@@ -161,11 +175,11 @@ package struct BackendTable: Sendable {
             // The count of closed connections is halved each round, and reset for a backend that is not active.
             let recentlyClosed = rows[backend]?.state == .active ? (rows[backend]?.recentlyClosed ?? 0) / 2 : 0
             rows[backend]?.recentlyClosed = recentlyClosed
-            if health != .failed {
-                rows[backend]?.isCutOff = health == .cutOff
+            if health.hasAnswered {
+                if health == .cutOff { rows[backend]?.cutOffProbes += 1 } else { rows[backend]?.cutOffProbes = 0 }
                 recordSuccess(backend)
             } else {
-                rows[backend]?.failures += 1
+                rows[backend]?.failures += health == .replaced ? probeFailuresMax : 1
                 if (rows[backend]?.failures ?? 0) >= probeFailuresMax { rows[backend]?.state = .failed }
                 rows[backend]?.successes = 0
                 rows[backend]?.probesSinceRefusal? += 1

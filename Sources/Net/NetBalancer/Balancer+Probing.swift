@@ -17,11 +17,11 @@ extension Balancer {
     }
 
     /// Schedules a check for silent backends after `silenceMax`. Called when a client starts to wait for a response.
-    func scheduleSilenceCheck() {
+    func scheduleSilenceCheck(since start: NIODeadline = .now()) {
         state.withLock { state in
             guard !state.isSilenceCheckScheduled, !state.isStopped, probe != nil else { return }
             state.isSilenceCheckScheduled = true
-            listenGroup.next().scheduleTask(in: configuration.silenceMax) { [self] in checkSilence() }
+            listenGroup.next().scheduleTask(deadline: start + configuration.silenceMax) { [self] in checkSilence() }
         }
     }
 
@@ -32,7 +32,7 @@ extension Balancer {
             return state.connections.values.compactMap(\.responseWait.waitingSince)
         }
         if waitStarts.contains(where: { $0 <= cutoffTime }) { startRound() }
-        if !waitStarts.isEmpty { scheduleSilenceCheck() }
+        if !waitStarts.isEmpty { scheduleSilenceCheck(since: waitStarts.filter { $0 > cutoffTime }.min() ?? .now()) }
     }
 
     /// Starts a round of probes unless one is in progress. `due` is the time for which the round was scheduled.
@@ -66,22 +66,27 @@ extension Balancer {
         // A backend that refuses connections may be finishing requests, so the table lets it keep its clients for a
         // while. A frozen one loses them sooner.
         var refusing: [Backend] = []
-        for backend in backends where healthByBackend[backend] == .failed {
+        for backend in backends where healthByBackend[backend]?.hasAnswered == false {
             if await isRefusingConnections(backend) { refusing.append(backend) }
         }
-        closeStalledConnections(to: backends.filter { healthByBackend[$0] != .failed })
+        closeStalledConnections(to: backends.filter { healthByBackend[$0]?.hasAnswered == true })
         let (failed, cutOff): ([Backend], [Backend]) = state.withLock { state in
             guard !state.isStopped else { return ([], []) }
-            for connection in state.connections.values {
-                guard let health = healthByBackend[connection.backend], health != .failed else { continue }
+            var hasWaitedLong: Bool = false
+            for connection in state.connections.values where healthByBackend[connection.backend]?.hasAnswered == true {
+                let since: NIODeadline = connection.responseWait.waitingSince ?? .distantFuture
+                if since <= startedAt - configuration.silenceMax { hasWaitedLong = true }
                 connection.responseWait.clear(before: startedAt)
             }
-            state.probeTimeout.recordResponseTimes(results.values.filter { $0.health != .failed }.map(\.time))
+            state.probeTimeout.recordResponseTimes(results.values.filter(\.health.hasAnswered).map(\.time))
             for backend in refusing { state.table.refused(backend) }
             let previouslyCutOff = state.table.cutOff
             let failed = state.table.recordProbes(healthByBackend)
             // A failed probe is repeated at once, because a client may be waiting for a frozen master.
-            let interval = state.table.isSettled ? configuration.idleProbeInterval : configuration.probeInterval
+            var interval = state.table.isSettled ? configuration.idleProbeInterval : configuration.probeInterval
+            // A backend that leaves a client waiting may not have noticed yet that it is cut off.
+            if hasWaitedLong { interval = min(interval, configuration.silenceMax) }
+            if state.table.hasStrandedClients { interval = min(interval, configuration.urgentProbeInterval) }
             let pause: TimeAmount = state.table.hasSuspectBackend ? .milliseconds(1) : interval
             let due = NIODeadline.now() + pause
             state.round = .waiting(listenGroup.next().scheduleTask(deadline: due) { [self] in startRound(due: due) })

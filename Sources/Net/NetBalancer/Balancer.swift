@@ -20,7 +20,9 @@ package struct BalancerConfiguration: Sendable {
     /// Time between rounds while a backend is failed or recovering.
     package var probeInterval: TimeAmount = .milliseconds(300)
     /// A backend that leaves a client waiting for this long is probed at once.
-    package var silenceMax: TimeAmount = .milliseconds(200)
+    package var silenceMax: TimeAmount = .milliseconds(150)
+    /// Time between rounds while clients may wait at a backend that is cut off.
+    package var urgentProbeInterval: TimeAmount = .milliseconds(40)
     /// The probe timeout. It is raised while all backends are slow: see `AdaptiveProbeTimeout`.
     package var probeTimeout: TimeAmount = .milliseconds(300)
     /// The upper limit of the raised probe timeout.

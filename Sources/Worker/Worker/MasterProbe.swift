@@ -13,23 +13,23 @@ package struct MasterProbe: Sendable {
 
     package init(_ client: HTTPClient) { self.client = client }
 
+    /// Masters of earlier versions name no term.
+    package typealias Answer = (health: BackendHealth, term: UInt64?)
+
     package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
-        let endpoint = HTTPEndpoint(host: backend.host, port: backend.port, isSecure: true)
-        do {
-            let request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: timeout)
-            let response = try await client.send(request)
-            return Self.health(status: response.status) { response.header($0) }
-        } catch {
-            return .failed
-        }
+        await answer(backend, elsewhere: nil, within: timeout).health
     }
 
-    /// The balancer's probe, which also tells `board` of each answer of a master that has a leader.
-    func check(reportingTo board: TrialBoard) -> Balancer.Probe {
-        { backend, timeout in
-            let health = await check(backend, within: timeout)
-            if health == .healthy { board.heardMaster() }
-            return health
+    func answer(_ backend: Backend, elsewhere: UInt64?, within timeout: TimeAmount) async -> Answer {
+        let endpoint = HTTPEndpoint(host: backend.host, port: backend.port, isSecure: true)
+        do {
+            var request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: timeout)
+            if let elsewhere { request.headers.append((LeaderHeader.termName, "\(elsewhere)")) }
+            let response = try await client.send(request)
+            let term: UInt64? = response.header(LeaderHeader.termName).flatMap { UInt64($0) }
+            return (Self.health(status: response.status) { response.header($0) }, term)
+        } catch {
+            return (.failed, nil)
         }
     }
 

@@ -70,7 +70,7 @@ package final class WorkerNode: Sendable {
         balancer = Balancer(
             backends: configuration.masters + MasterList.saved(configuration.mastersFile),
             listenGroup: urgentLoop.group, executor: urgentLoop,
-            probe: MasterProbe(probeClient).check(reportingTo: board), logger: logger)
+            probe: TermProbe(probeClient).check(reportingTo: board), logger: logger)
         var clientSettings = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
         clientSettings.node = configuration.name

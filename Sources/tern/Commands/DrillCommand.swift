@@ -229,17 +229,19 @@ struct DrillCommand: AsyncParsableCommand {
             try ClusterAccess(identity: machines.identity, servers: ["127.0.0.1:\(port)"]).open().client
         }
         var obstacle: String?
+        var stage: String = "start the test pods"
         do {
             try await run.start(at: places, image: image)
             let probes: [ApplicationProbe] = try probes()
             run.watch(probes, outageMax: Int(outageMax.milliseconds))
             if output == .text { printLine(DrillStep.heading(hasAddress: address != nil, hasProbes: !probes.isEmpty)) }
             for fault in faults {
+                stage = fault.name
                 let step: DrillStep = try await strike(fault, masters, machines, run)
                 if output == .text { printLine(step.line) }
                 if step.endsDrill { break }
             }
-        } catch { obstacle = Task.isCancelled ? "it was interrupted" : "\(error)" }
+        } catch { obstacle = Task.isCancelled ? "it was interrupted" : "at '\(stage)': \(error)" }
         let command: String = (["tern"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
         let record: RunRecord = await run.judge(command: command, obstacle: obstacle)
         do { try await run.close() } catch {
@@ -321,7 +323,7 @@ struct DrillCommand: AsyncParsableCommand {
     /// The clients reach the masters as workers and pods do.
     private static func balancer(_ masters: [MemberVersion], _ tls: ClientTLS) -> Balancer {
         let group: MultiThreadedEventLoopGroup = .singleton
-        let probe: MasterProbe = MasterProbe(
+        let probe: TermProbe = TermProbe(
             HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger))
         return Balancer(
             backends: masters.map { Backend(host: $0.host, port: $0.port) }, listenGroup: group,

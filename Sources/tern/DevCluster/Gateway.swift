@@ -127,7 +127,7 @@ struct GatewayServer {
             configuration: HTTPClientConfiguration(tls: tls), group: switchGroup, logger: logger)
         let balancer = Balancer(
             backends: backends, listenGroup: machineGroup, connectGroup: switchGroup,
-            probe: MasterProbe(probeClient).check(_:within:),
+            probe: TermProbe(probeClient).check(_:within:),
             logger: logger)
         let proxy = EgressProxy(listenGroup: switchGroup, connectGroup: machineGroup, targets: targets, logger: logger)
         if !layout.isOnLoopback {

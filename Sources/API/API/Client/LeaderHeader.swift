@@ -6,4 +6,9 @@ package enum LeaderHeader {
     /// The header's values: the master knows a leader, or it knows none or cannot keep up with it.
     package static let known = "known"
     package static let none = "none"
+
+    /// In a response, the term of the leader with which the master is in contact. In a request, that of another master.
+    package static let termName: String = "tern-term"
+    /// The term of a master that has no leader, or leads without hearing a majority.
+    package static let noTerm: UInt64 = 0
 }

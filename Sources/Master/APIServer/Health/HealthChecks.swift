@@ -11,12 +11,16 @@ import Objects
 /// healthy.
 package typealias PluginHealth = @Sendable () -> (name: String, problem: String?)?
 
+/// Takes the `LeaderHeader.termName` of a balancer's request, and returns that of the response.
+package typealias TermExchange = @Sendable (_ elsewhere: UInt64?) -> UInt64
+
 struct HealthChecks: Sendable {
     let store: any ReplicatedStore
     let confirmer: StateConfirmer
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     var monitor: LoopMonitor?
+    var terms: TermExchange?
     /// Records the result of each check for `/metrics/slis`.
     let results = HealthResults()
     /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
@@ -100,7 +104,7 @@ struct HealthChecks: Sendable {
             results.record(name, of: root, isGood: failed[name] == nil)
         }
         if !singleCheck.isEmpty {
-            guard let reason = failed[singleCheck] else { return exchange.text(200, "ok", more: leaderHeaders) }
+            guard let reason = failed[singleCheck] else { return exchange.text(200, "ok", more: headers(exchange)) }
             return exchange.text(500, "internal server error: \(singleCheck) failed: \(reason)\n")
         }
         var lines = names.map { name in
@@ -118,10 +122,16 @@ struct HealthChecks: Sendable {
         if failed.isEmpty {
             return exchange.text(
                 200, isVerbose ? (lines + ["\(root) check passed", ""]).joined(separator: "\n") : "ok",
-                more: leaderHeaders
+                more: headers(exchange)
             )
         }
         exchange.text(500, (lines + ["\(root) check failed", ""]).joined(separator: "\n"))
+    }
+
+    private func headers(_ exchange: Exchange) -> [(String, String)] {
+        guard let terms else { return leaderHeaders }
+        let term: UInt64 = terms(exchange.request.header(LeaderHeader.termName).flatMap { UInt64($0) })
+        return leaderHeaders + [(LeaderHeader.termName, "\(term)")]
     }
 
     /// The headers that tell load balancers whether this master has a leader.

@@ -1,0 +1,57 @@
+// A master that is frozen or cut off cannot learn that the others have elected a leader, but a balancer hears both
+// sides. This probe acts on that, so that clients wait little longer than the election takes (decision 0067).
+import API
+import NIOCore
+import NetBalancer
+import NetHTTP
+import Synchronization
+
+/// The probe of a balancer in front of masters.
+package final class TermProbe: Sendable {
+    /// Sends one health request, with the term of a leader that serves elsewhere.
+    package typealias Ask = @Sendable (Backend, _ elsewhere: UInt64?, TimeAmount) async -> MasterProbe.Answer
+
+    /// Masters that have left the balancer's list are no longer probed, and are forgotten after this time.
+    private static let memory: TimeAmount = .seconds(5)
+
+    private let ask: Ask
+    /// The term in each master's answer to its last probe.
+    private let terms: Mutex<[Backend: (term: UInt64, time: NIODeadline)]> = Mutex([:])
+
+    package init(ask: @escaping Ask) { self.ask = ask }
+
+    package convenience init(_ client: HTTPClient) {
+        self.init { await MasterProbe(client).answer($0, elsewhere: $1, within: $2) }
+    }
+
+    package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
+        var others: [Backend: UInt64] = terms.withLock { terms in
+            terms = terms.filter { NIODeadline.now() - $0.value.time < Self.memory }
+            return terms.mapValues(\.term)
+        }
+        let last: UInt64? = others.removeValue(forKey: backend)
+        // The balancer must already avoid a master that is to dismiss its clients, or they would come back.
+        let elsewhere: UInt64? = last == LeaderHeader.noTerm ? others.values.max() : nil
+        let answer: MasterProbe.Answer = await ask(backend, elsewhere == LeaderHeader.noTerm ? nil : elsewhere, timeout)
+        terms.withLock { $0[backend] = answer.term.map { (term: $0, time: .now()) } }
+        if answer.term == LeaderHeader.noTerm { return .cutOff }
+        guard answer.health == .failed, let last, last != LeaderHeader.noTerm else { return answer.health }
+        return await haveElected(Array(others.keys), after: last, within: timeout) ? .replaced : .failed
+    }
+
+    private func haveElected(_ masters: [Backend], after term: UInt64, within timeout: TimeAmount) async -> Bool {
+        await withTaskGroup(of: UInt64?.self) { group in
+            for master in masters { group.addTask { await self.ask(master, nil, timeout).term } }
+            return await group.reduce(false) { $0 || ($1 ?? LeaderHeader.noTerm) > term }
+        }
+    }
+
+    /// The same probe, which also tells `board` of each answer of a master that has a leader.
+    func check(reportingTo board: TrialBoard) -> Balancer.Probe {
+        { [self] backend, timeout in
+            let health: BackendHealth = await check(backend, within: timeout)
+            if health == .healthy { board.heardMaster() }
+            return health
+        }
+    }
+}

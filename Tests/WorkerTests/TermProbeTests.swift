@@ -1,0 +1,50 @@
+// What a balancer's probe concludes from the terms of several masters.
+import NIOCore
+import NetBalancer
+import Synchronization
+import Testing
+import Worker
+
+struct TermProbeTests {
+    private final class Masters: Sendable {
+        /// By port. A master without an entry does not answer.
+        let terms = Mutex<[Int: UInt64]>([1: 5, 2: 5])
+        let told = Mutex<[UInt64]>([])
+
+        func probe() -> TermProbe {
+            TermProbe { backend, elsewhere, _ in
+                if let elsewhere { self.told.withLock { $0.append(elsewhere) } }
+                let term = self.terms.withLock { $0[backend.port] }
+                return (term == nil ? .failed : .healthy, term)
+            }
+        }
+    }
+
+    private func round(_ probe: TermProbe) async -> BackendHealth {
+        _ = await probe.check(Backend(host: "m", port: 2), within: .seconds(1))
+        return await probe.check(Backend(host: "m", port: 1), within: .seconds(1))
+    }
+
+    @Test(arguments: [(5, BackendHealth.failed), (0, .failed), (6, .replaced)])
+    func `one failed probe is enough only after an election`(term: Int, health: BackendHealth) async {
+        let masters = Masters()
+        let probe = masters.probe()
+        #expect(await round(probe) == .healthy)
+        masters.terms.withLock { $0 = [2: UInt64(term)] }
+        #expect(await round(probe) == health)
+        let (silent, other) = (Backend(host: "m", port: 1), Backend(host: "m", port: 2))
+        var table = BackendTable([silent, other])
+        let dropped = table.recordProbes([silent: health, other: .healthy])
+        #expect(dropped == (health == .replaced ? [silent] : []))
+    }
+
+    @Test func `a master hears of another leader only when the balancer avoids it already`() async {
+        let masters = Masters()
+        let probe = masters.probe()
+        masters.terms.withLock { $0 = [1: 0, 2: 6] }
+        #expect(await round(probe) == .cutOff)
+        #expect(masters.told.withLock { $0 } == [])
+        #expect(await round(probe) == .cutOff)
+        #expect(masters.told.withLock { $0 } == [6])
+    }
+}
