@@ -122,6 +122,7 @@ package struct Containerd: Sendable {
               disable_apparmor = \(!capabilities.hasAppArmor)
               enable_selinux = \(capabilities.hasSELinux)
               enable_cdi = true
+              image_pull_with_sync_fs = true
               stream_server_address = "127.0.0.1"
               stream_server_port = "0"
               [plugins."io.containerd.grpc.v1.cri".cni]
