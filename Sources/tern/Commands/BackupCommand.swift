@@ -26,12 +26,16 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let isLeftOpen: Bool = endpoint == nil && machine.givenDataDir == nil
+        let layout: Layout? =
+            try isLeftOpen && machine.settings(.master) == nil ? Layout.current(unlessInstalled: .master) : nil
+        try layout?.enterNetwork()
         // The flags of this machine's master service; nil if none is installed, as for a master started by hand.
         let settings = try machine.settings(.master)
         // The identity is the directory with the cluster's CAs and keys. The daily timer passes no --data-dir.
         let serviceIdentity = settings.map { InstalledMaster($0).identity }
         let usesServiceIdentity = [nil, MachineServices.defaultDataDirectory].contains(machine.givenDataDir)
-        let identity = (usesServiceIdentity ? serviceIdentity : nil) ?? "\(machine.dataDir)/pki"
+        let identity = layout?.pki ?? (usesServiceIdentity ? serviceIdentity : nil) ?? "\(machine.dataDir)/pki"
         guard settings != nil || Files.exists("\(identity)/sa.key") else {
             throw CommandFailure("this machine is no master: \(identity) has no identity")
         }
@@ -41,8 +45,9 @@ struct BackupCommand: AsyncParsableCommand {
         guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
 
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
+        let development: String? = layout.map { "https://\($0.masters[0].address.bracketed):\($0.etcdPort)" }
         let member = EndpointArguments(
-            master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort(settings))",
+            master: endpoint ?? development ?? "https://\(address.bracketed):\(InstalledMaster.storePort(settings))",
             identity: identity)
         let contents = try await Self.save(
             to: file, from: member, identity: identity, settings: settings.map { _ in machine.settingsFile(.master) })

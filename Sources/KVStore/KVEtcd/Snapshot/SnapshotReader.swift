@@ -76,6 +76,9 @@ extension SnapshotContents {
         guard descriptor >= 0 else { throw BoltError("\(path): \(String(cString: strerror(errno)))") }
         defer { close(descriptor) }
         let size = Int(lseek(descriptor, 0, SEEK_END))
+        if size > 2, try read(descriptor, 0, 2) == [0x1f, 0x8b] {
+            throw BoltError("\(path) is compressed. For a backup, use 'tern restore', or unpack its store.db with tar")
+        }
         let hasDigest = size % alignment == digestBytes
         guard hasDigest || !isChecked else {
             throw BoltError("\(path) has no digest at its end: it is incomplete, or a copied database")
