@@ -13,23 +13,15 @@ let strict: [SwiftSetting] = [
 /// A backtrace needs lines; the places of variables slow the build down. A failed test names its line by itself.
 let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"])
 
-/// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
-let unoptimized: Set<String> = [
-    "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest"
-]
-
-/// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
+/// Modules that run once or mostly wait. No request passes through them, so they are optimized for size.
 let optimizedForSize: Set<String> = [
-    "Controllers", "Admission", "Access", "Kinds", "Pods", "CRI", "Proxy", "DNSServer", "Simulation"
+    "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos", "Drill",
+    "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
+    "Proxy", "Simulation"
 ]
 
 /// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
 let noOptimizer = ["-Onone", "-no-emit-module-separately-wmo"]
-
-/// Assertions stay off, as in every other module of a release build.
-let withoutOptimization: SwiftSetting = .unsafeFlags(
-    noOptimizer + ["-assert-config", "Release"], .when(configuration: .release))
 
 /// The modules that the quick build optimizes: every write passes through them, and the simulations consist of them.
 let alwaysOptimized: Set<String> = ["Raft", "KVCore", "Simulation"]
@@ -37,10 +29,9 @@ let alwaysOptimized: Set<String> = ["Raft", "KVCore", "Simulation"]
 /// Only `make chaos-check` compiles the mistakes that its checker must find.
 let plantsMistakes: Bool = Context.environment["TERN_PLANT_MISTAKES"] != nil
 
-/// The settings of a target. A release build optimizes it for speed unless one of the lists above names it.
+/// The settings of a target. A release build optimizes it for speed unless `optimizedForSize` names it.
 func settings(_ name: String) -> [SwiftSetting] {
     var settings = strict + [lineTables]
-    if unoptimized.contains(name) { settings.append(withoutOptimization) }
     if optimizedForSize.contains(name) { settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release))) }
     if alwaysOptimized.contains(name) {
         settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
@@ -225,7 +216,7 @@ let package = Package(
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
         module("Sources/Master/Recovery", uses: "API Fencing KVCore Objects Operations System"),
-        module("Sources/Master/Adoption", uses: "API KVCore KVEtcd Objects Operations"),
+        module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Master",
             uses: """
