@@ -109,10 +109,12 @@ struct RestoredStoreTests {
         lease[note: .witnesses] = ["b"]
         #expect(RollbackDoubt(lease, acknowledged: nil, now: 0, wallTime: 30 * second) == nil)
         var doubt = try #require(RollbackDoubt(lease, acknowledged: nil, now: 0, wallTime: 40 * second))
-        doubt.saw(strays: ["u"], at: second)
-        #expect(doubt.doomed.isEmpty && doubt.permitEndMax == FenceTerms.permit)
-        doubt.saw(strays: ["u"], at: 16 * second)
-        #expect(doubt.doomed == ["u"] && doubt.permitEndMax == .max && !doubt.isSwept)
+        #expect(doubt.permitEndMax == FenceTerms.permit)
+        doubt.strays = ["u"]
+        #expect(
+            doubt.doomed(at: second).isEmpty && doubt.doomed(at: 10 * second) == ["u"] && doubt.permitEndMax == .max)
+        lease[note: .doubt] = ["true"]
+        #expect(RollbackDoubt(lease, acknowledged: nil, now: 0, wallTime: second) != nil, "a restart keeps the doubt")
         #expect(doubt.holdsStarts(at: 38 * second) && !doubt.holdsStarts(at: 40 * second))
     }
 }

@@ -104,10 +104,10 @@ package final class FenceAgent: Sendable {
     }
 
     private func sweep(_ client: any ObjectClient, _ running: @Sendable () throws -> [String]) async {
-        guard state.withLock({ $0.doubt?.isSwept }) == false else { return }
+        guard let doubt = state.withLock({ $0.doubt }), doubt.strays != [] else { return }
         do {
             let strays: [String] = try await FenceReport.strays(among: try running(), on: node, client)
-            state.withLock { $0.doubt?.saw(strays: strays, at: Clock.sinceBoot()) }
+            state.withLock { $0.doubt?.strays = Set(strays) }
         } catch { logger.info("fencing: the node cannot compare its pods with the masters' record: \(error)") }
     }
 
@@ -119,6 +119,12 @@ package final class FenceAgent: Sendable {
             state.declared.insert(witnesses)
             lease[note: .witnesses] = witnesses.map(\.name)
             lease[note: .testimony] = [String(state.testimony, radix: 16)]
+            let now: Int64 = Clock.sinceBoot()
+            // A snapshot from the time of this worker's absence has its last renewal, but not the move of its pods.
+            if state.lease != nil, now >= state.permit.end, now - state.lastContact > FenceTerms.wait {
+                (state.doubt, state.confirmed) = (RollbackDoubt(since: now), [])
+            }
+            lease[note: .doubt] = state.doubt?.holdsStarts(at: now) == true ? ["true"] : nil
             return Renewal(began: Clock.sinceBoot(), witnesses: witnesses)
         }
     }
@@ -173,7 +179,7 @@ package final class FenceAgent: Sendable {
 
     private func prolong(_ state: inout State, from began: Int64) {
         state.permit.end = max(state.permit.end, min(began + FenceTerms.permit, state.doubt?.permitEndMax ?? .max))
-        state.permit.fenced.formUnion(state.doubt?.doomed ?? [])
+        state.permit.fenced.formUnion(state.doubt?.doomed(at: Clock.sinceBoot()) ?? [])
         publish(state.permit)
     }
 

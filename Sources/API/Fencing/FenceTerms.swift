@@ -37,6 +37,8 @@ package enum FenceNote: String {
     case witnesses = "tern.local/witnesses"
     /// By the worker: a random word that changes whenever it vouches or starts.
     case testimony = "tern.local/testimony"
+    /// By the worker, while its `RollbackDoubt` holds pods back, so that a new process waits too.
+    case doubt = "tern.local/doubt"
     /// By the masters: the UIDs of pods that must never run again.
     case fenced = "tern.local/fenced"
 }

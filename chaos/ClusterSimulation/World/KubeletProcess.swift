@@ -62,7 +62,7 @@ final class KubeletProcess: @unchecked Sendable {
         let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe, removeLeftovers]
         tasks = parts.map { worker.machine.start($0) }
         if let fence { tasks.append(worker.machine.start { await fence.run(client, ask: self.world.askToVouch) }) }
-        guard let fence, world.setup.restores else { return }
+        guard let fence else { return }
         tasks.append(worker.machine.start { await fence.keepReporting(client) { self.worker.fencedPods } })
     }
 
