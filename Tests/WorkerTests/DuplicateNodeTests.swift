@@ -33,6 +33,11 @@ struct DuplicateNodeTests {
         defer { task.cancel() }
         try await eventually { boot(client) == "mine" }
         func twins() -> [JSON] { client.all(.events).filter { $0["reason"] == "DuplicateNode" } }
+        var restored = try #require(client.object(.nodes, "", "n"))
+        restored["status", "nodeInfo", "bootID"] = "before the restart"
+        restored["status", "conditions"] = [["type": "Ready", "lastHeartbeatTime": "2020-01-01T00:00:00Z"]]
+        client.put(.nodes, restored)
+        try await eventually { boot(client) == "mine" }
         #expect(twins().isEmpty)
         var node = try #require(client.object(.nodes, "", "n"))
         node["status", "nodeInfo", "bootID"] = "another machine's"

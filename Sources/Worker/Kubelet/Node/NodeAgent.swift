@@ -198,6 +198,11 @@ package final class NodeAgent: Sendable {
     private func reportDuplicateNode(_ node: JSON, _ now: Nanoseconds) {
         let reportedBootID = node["status", "nodeInfo", "bootID"]?.string ?? ""
         guard !reportedBootID.isEmpty, !facts.bootID.isEmpty, reportedBootID != facts.bootID else { return }
+        // A restore brings back reports of this machine's own earlier boots.
+        let ready: JSON? = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
+        let startTime: Nanoseconds = Clock.now() &- (now &- state.withLock { $0.startedAt })
+        let reportTime: Nanoseconds? = ready?["lastHeartbeatTime"]?.string.flatMap(TimeText.parse)
+        if let reportTime, reportTime < startTime &- .seconds(5) { return }
         let shouldReport = state.withLock { state in
             // Ignore the boot ID until the first report, because it may be this machine's own from before a reboot.
             guard state.wasReady != nil,
