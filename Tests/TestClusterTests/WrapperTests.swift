@@ -22,6 +22,11 @@ struct WrapperTests {
         #expect(Files.names(in: folder) == [])
     }
 
+    @Test func `an operator that keeps ending fails`() throws {
+        let result = try test("--faults", "none", "--settle", "15s", "--run", "kubectl get --raw /api", "--", "true")
+        #expect(result.status == 1 && result.output.contains("it keeps ending"), "\(result.output)")
+    }
+
     /// The output ends only with the last process that shares it, such as the `sleep` in a session of its own.
     @Test func `a killed test leaves no process and no file`() throws {
         let result = try test(

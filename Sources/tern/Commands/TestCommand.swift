@@ -87,11 +87,14 @@ struct TestRunCommand: AsyncParsableCommand {
         let directory = try TestDirectory(in: parent.isEmpty ? "/tmp" : parent, program: executablePath())
         defer { do { try directory.remove() } catch { printError("tern test: \(error)") } }
         let cluster = try FaultableCluster(masters: masters, in: directory)
-        let run = try TestRun(settings, in: directory, masters: cluster) { printError($0) }
+        var run = try TestRun(settings, in: directory, masters: cluster) { printError($0) }
+        run.keep = { [junit, report] result in
+            if let junit { try Files.writeInPlace(Array(result.junit.utf8), to: junit) }
+            if let report { try Files.writeInPlace(Array(result.html.utf8), to: report) }
+        }
         let result = try await run.run(arguments: Array(CommandLine.arguments.dropFirst(2)))
         printError(result.headline)
-        if let junit { try Files.writeInPlace(Array(result.junit.utf8), to: junit) }
-        if let report { try Files.writeInPlace(Array(result.html.utf8), to: report) }
+        try run.keep(result)
         return result.ending
     }
 }

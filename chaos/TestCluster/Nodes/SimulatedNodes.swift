@@ -6,7 +6,8 @@ import Synchronization
 final class SimulatedNodes: Sendable {
     private struct State {
         var silent: Set<String> = []
-        var addresses: UInt32 = 0
+        /// Each round has other addresses, so that nothing which contains one counts for the end state.
+        var addresses: UInt32 = .random(in: 0..<0xFFFE)
         /// The revision and stage at which a pod, by its UID, needs no report.
         var reported: [String: (version: String, stage: SimulatedPod.Stage)] = [:]
     }
@@ -42,7 +43,9 @@ final class SimulatedNodes: Sendable {
         let room: JSON = ["cpu": "32", "memory": "128Gi", "pods": "110", "ephemeral-storage": "100Gi"]
         let system: JSON = ["kubeletVersion": .string(ProgramBuild.version), "operatingSystem": "linux"]
         for name in names.map(JSON.string) {
-            let labels: JSON = ["kubernetes.io/hostname": name, "kubernetes.io/os": "linux"]
+            let labels: JSON = [
+                "kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"
+            ]
             let node: JSON = [
                 "apiVersion": "v1", "kind": "Node", "metadata": ["name": name, "labels": labels],
                 "status": ["capacity": room, "allocatable": room, "nodeInfo": system, "conditions": Self.conditions]

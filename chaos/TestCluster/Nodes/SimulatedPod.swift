@@ -7,12 +7,15 @@ package struct SimulatedPod {
         case running
         case ended(code: Int64)
         /// Its containers have ended, and its policy restarts them.
-        case crashing
+        case crashing(restarts: Int64)
         case misconfigured
+
+        var restarts: Int64 { if case .crashing(let restarts) = self { restarts } else { 0 } }
     }
 
     static let secondsAnnotation: String = "tern.local/run-seconds"
     static let codeAnnotation: String = "tern.local/exit-code"
+    private static let backOffSeconds: Double = 10
     let pod: JSON
     /// Seconds since 1970.
     let now: Double
@@ -32,7 +35,9 @@ package struct SimulatedPod {
         guard policy != "Always" || length != nil || exit != nil,
             let started = pod["status", "startTime"]?.string.flatMap(Timestamp.parse), now >= started + Double(seconds)
         else { return .running }
-        return policy == "Never" || (policy == "OnFailure" && code == 0) ? .ended(code: Int64(code)) : .crashing
+        if policy == "Never" || (policy == "OnFailure" && code == 0) { return .ended(code: Int64(code)) }
+        return .crashing(
+            restarts: 1 + Int64((now - started - Double(seconds)) / (Double(seconds) + Self.backOffSeconds)))
     }
 
     /// The status that the pod should have now.
@@ -79,7 +84,7 @@ package struct SimulatedPod {
         [
             "name": container["name"] ?? "", "image": container["image"] ?? "", "imageID": "",
             "ready": .bool(stage == .running || isInitial), "started": .bool(stage == .running),
-            "restartCount": stage == .crashing ? 1 : 0, "state": state(stage, end: isInitial ? startTime : time),
+            "restartCount": .int(stage.restarts), "state": state(stage, end: isInitial ? startTime : time),
             "lastState": [:]
         ]
     }

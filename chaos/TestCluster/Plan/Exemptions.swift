@@ -21,4 +21,6 @@ package struct Exemptions: Sendable {
             isWithin(resource, entry.resource) && (entry.field.map { isWithin(field, $0) } ?? true)
         }
     }
+
+    func hasEntry(for resource: String) -> Bool { entries.contains { covers(resource, field: $0.field ?? "") } }
 }

@@ -22,6 +22,8 @@ package struct WriteLog: Sendable {
     private var around: [Line] = []
     private var latest: [Line] = []
     private var omitted: Int = 0
+    /// So many of the last lines are requests that changed nothing.
+    private var idleLines: Int = 0
     private var hasFault: Bool = false
     private var versions: [String: String] = [:]
     private var lostLease: Lease?
@@ -59,7 +61,7 @@ package struct WriteLog: Sendable {
         var call = call
         call.name = call.name ?? object.name.nonEmpty
         guard hasSucceeded, isChange(call, object) else {
-            note("\(call): \(hasSucceeded ? "no change" : "\(status)")", at: now)
+            noteIdle("\(call): \(hasSucceeded ? "no change" : "\(status)")", at: now)
             return false
         }
         changes += 1
@@ -75,7 +77,12 @@ package struct WriteLog: Sendable {
 
     private mutating func isChange(_ call: APICall, _ object: JSON) -> Bool {
         if call.verb == .delete, call.name == nil { return object["items"]?.elements.isEmpty == false }
-        guard let version = object.resourceVersion.nonEmpty else { return true }
+        guard var version = object.resourceVersion.nonEmpty else { return true }
+        let resource: String = call.resource.groupResource
+        if call.verb != .delete, exemptions.hasEntry(for: resource) {
+            let fields = EndState([call.resource: [object]]).groups(of: resource).values.first?.fields ?? [:]
+            version = "\(object.uid) \(fields.filter { !exemptions.covers(resource, field: $0.key) }.hashValue)"
+        }
         if versions.count >= Self.objectsMax { versions = [:] }
         return versions.updateValue(version, forKey: call.object) != version
     }
@@ -107,7 +114,18 @@ package struct WriteLog: Sendable {
         note("FAULT \(title) begins", at: now)
     }
 
+    /// Requests without an effect often take turns, and would push the writes out of the excerpt.
+    private mutating func noteIdle(_ text: String, at now: Moment) {
+        if let index = latest.suffix(idleLines).firstIndex(where: { $0.text == text }) {
+            return latest[index].repeats += 1
+        }
+        let before: Int = idleLines
+        note(text, at: now)
+        idleLines = before + 1
+    }
+
     package mutating func note(_ text: String, at now: Moment) {
+        idleLines = 0
         if latest.last?.text == text { return latest[latest.count - 1].repeats += 1 }
         latest.append(Line(at: now, text: text))
         guard latest.count > Self.partLinesMax else { return }

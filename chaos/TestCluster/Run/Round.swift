@@ -76,7 +76,7 @@ struct Round {
     }
 
     private static func ending(_ status: Int32?) -> String {
-        status.map { "it ended with status \($0)" } ?? "it did not end in time"
+        status.map { "it ended with status \($0)" } ?? "it did not end in time: see --timeout and --settle"
     }
 
     private func waitForFaults() async throws {
@@ -85,18 +85,20 @@ struct Round {
     }
 
     private mutating func settle() async throws {
-        var (since, pause) = (now, 500)
+        var (since, pause, exitsBefore) = (now, 500, log.exits)
         while true {
             if cluster.striker.isBlocking {
                 try await waitForFaults()
-                since = now
+                (since, exitsBefore) = (now, log.exits)
             }
             let isLate = now >= since + settings.settleMilliseconds + quietMilliseconds
             guard isLate || isAtRest(since: since) else {
                 try await Task.sleep(for: .milliseconds(100))
                 continue
             }
+            let keepsEnding: Bool = !isAtRest(since: since) && log.exits - exitsBefore > 1
             try await judge(since: since)
+            if keepsEnding { result.judge(.rest, [("--run", "it keeps ending")], at: now) }
             if !cluster.striker.isBlocking, isLate || result.hasPassed { return }
             try await Task.sleep(for: .milliseconds(pause))
             pause = min(2 * pause, 4000)

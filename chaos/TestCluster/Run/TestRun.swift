@@ -5,6 +5,8 @@ import Synchronization
 package struct TestRun: Sendable {
     private let site: TestSite
     private let tell: @Sendable (String) -> Void
+    /// Gets the unfinished report before each round, so that an interrupted test leaves one.
+    package var keep: @Sendable (TestReport) throws -> Void = { _ in }
 
     /// `tell` gets the result of each round.
     package init(
@@ -38,7 +40,10 @@ package struct TestRun: Sendable {
     }
 
     private func play(_ round: Round, _ report: inout TestReport) async throws -> Round {
-        var round = round
+        var (round, unfinished) = (round, report)
+        unfinished.rounds.append(round.result)
+        unfinished.rounds[report.rounds.count].obstacle = "the test was interrupted in this round"
+        try keep(unfinished)
         await round.run()
         try Task.checkCancellation()
         report.rounds.append(round.result)
