@@ -61,6 +61,13 @@ struct FaultMatrixTests {
             scene.kill("m3")
             scene.forked = ["m3"]
         },
+        Fault("rolled back to before a restore", "two-histories m3", seconds: 1) { scene in
+            for (name, revision) in [("m1", 900), ("m2", 900), ("m3", 5)] {
+                scene.statuses[name]?["vitals", "cluster"] = .string("\(revision)")
+                scene.statuses[name]?["vitals", "revision"] = .int(Int64(revision))
+            }
+            scene.statuses["m3"]?["leader"] = .null
+        },
         Fault("restore", "node-unreported w1") {
             $0.nodes["w1"]?["metadata", "labels"] = ["tern.local/unreported": "true"]
         },
@@ -89,6 +96,7 @@ struct FaultMatrixTests {
     private static let trials: [Fault] = [
         .trial(MasterTrial(.sharedAddress, target: "10.0.0.9", .failed("masked")), "cannot-take-address m2"),
         .trial(MasterTrial(.backup, .failed("no rclone")), "cannot-back-up m2"),
+        .trial(MasterTrial(.wayBack, .failed("no image")), "cannot-revert m2"),
         .trial(MasterTrial(.link, target: "m3", .unknown), "master-trial-unknown m2", seconds: 31),
         .trial(MasterTrial(.kubelet, target: "w1", .failed("silent")), "kubelet-unreachable w1", seconds: 21),
         .condition("Ready", "Unknown", "node-down", seconds: 1), .condition("Ready", "False", "node-not-ready"),

@@ -38,6 +38,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case backupMissing = "backup-missing"
     case backupPaused = "backup-paused"
     case cannotBackUp = "cannot-back-up"
+    case cannotRevert = "cannot-revert"
     case authorityExpires = "authority-expires"
 
     case noNodeReady = "no-node-ready"
@@ -65,7 +66,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
             .masterSafeMode,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
-            .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp:
+            .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
         case .loopStuck: .loop
         case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
@@ -106,7 +107,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     var showsAtOneLook: Bool {
         switch self {
         case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
-            .cannotTakeAddress, .cannotBackUp, .twoHistories:
+            .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories:
             false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node

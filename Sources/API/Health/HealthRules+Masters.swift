@@ -24,6 +24,25 @@ extension HealthRules {
         }
     }
 
+    /// A master that was rolled back to before a restore runs, but belongs to a cluster that is gone. Its report would
+    /// only blame the network.
+    static func withoutEarlierGenerations(_ all: HealthEvidence) -> HealthEvidence {
+        let serving: [MasterVitals] = all.masters.compactMap { $0.report?.hasLeader == true ? $0.report?.vitals : nil }
+        guard let newest = serving.max(by: { $0.revision < $1.revision }) else { return all }
+        var evidence: HealthEvidence = all
+        for (index, master) in all.masters.enumerated() where master.report?.hasLeader == false {
+            guard let own = master.report?.vitals, let cluster = own.cluster, cluster != newest.cluster,
+                own.revision < newest.revision
+            else { continue }
+            evidence.masters[index].report = nil
+            evidence.masters[index].forkRemedy =
+                "its data is from before a restore or a recovery: "
+                + (all.remedies.isDevelopment
+                    ? "start it with an empty store" : "switch it off, then tern replace \(master.name)")
+        }
+        return evidence
+    }
+
     /// Whether the store of this member talks to a master that answers.
     func isHeard(_ name: String) -> Bool { answers.contains { $0.report.link(to: name) == .passed } }
 
@@ -49,7 +68,7 @@ extension HealthRules {
 
     private func silence(of master: MasterEvidence) -> Symptom {
         if let remedy = master.forkRemedy {
-            let text: String = "it has stopped, because it holds other writes than the running masters"
+            let text: String = "it holds other writes than the masters that serve"
             return Symptom(.twoHistories, master.name, text, remedy: remedy)
         }
         // A master that has just died or started is heard too, which only time tells from a blocked or slow one.
@@ -164,6 +183,10 @@ extension HealthRules {
                 .cannotTakeAddress, master.name, "it could not take the API address \(trial.target): \(failure)",
                 remedy: "on \(master.host): mend that, then systemctl restart tern-address; "
                     + "its log: journalctl -u tern-address")
+        case (.wayBack, .failed(let failure)):
+            return Symptom(
+                .cannotRevert, master.name, "the way back to kubeadm has closed, or will soon: \(failure)",
+                remedy: "on \(master.host): mend that until 'tern adopt check' passes, or accept this finding to stay")
         case (.backup, .failed(let failure)):
             return Symptom(
                 .cannotBackUp, master.name, "it could not make the offsite backup: \(failure)",

@@ -43,6 +43,7 @@ package struct HealthRules {
     private(set) var isOneLook: Bool = false
 
     package init(_ evidence: HealthEvidence, now: Double) {
+        let evidence: HealthEvidence = Self.withoutEarlierGenerations(evidence)
         (self.evidence, self.now) = (evidence, now)
         answers = evidence.masters.compactMap { master in master.report.map { (master, $0) } }
     }

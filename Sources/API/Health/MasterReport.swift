@@ -74,6 +74,9 @@ package struct MasterVitals: Hashable, Sendable {
     package var isUndecided: Bool = false
     /// The cluster was restored beside its original, and has not taken its place.
     package var isCopy: Bool = false
+    /// The ID of the store's cluster. Each restore and recovery makes a new one, with higher revisions.
+    package var cluster: String?
+    package var revision: Int64 = 0
     /// How much more memory the master could get; nil if that is unknown.
     package var memoryRoomBytes: Int64?
     /// When the first CA expires, in seconds since 1970.
@@ -96,6 +99,7 @@ package struct MasterVitals: Hashable, Sendable {
         damaged = tree["damaged"]?.elements.compactMap(\.string) ?? []
         isUndecided = tree["isUndecided"]?.bool ?? false
         isCopy = tree["isCopy"]?.bool ?? false
+        (cluster, revision) = (tree["cluster"]?.string, tree["revision"]?.int ?? 0)
         memoryRoomBytes = tree["memoryRoomBytes"]?.int
         authorityEnd = tree["authorityEnd"]?.double
         unreached = tree["unreached"]?.elements.compactMap(\.string) ?? []
@@ -112,6 +116,7 @@ package struct MasterVitals: Hashable, Sendable {
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
         if isCopy { tree["isCopy"] = true }
+        if let cluster { (tree["cluster"], tree["revision"]) = (.string(cluster), .int(revision)) }
         if let unready { tree["unready"] = .string(unready) }
         if let memoryRoomBytes { tree["memoryRoomBytes"] = .int(memoryRoomBytes) }
         if let authorityEnd { tree["authorityEnd"] = .double(authorityEnd) }

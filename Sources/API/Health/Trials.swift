@@ -54,6 +54,8 @@ package struct MasterTrial: Hashable, Sendable {
         case backup
         /// This master reaches the kubelet of the node `target`. Only failures are listed.
         case kubelet
+        /// This master of an adopted cluster could be given back to kubeadm.
+        case wayBack
     }
 
     package var kind: Kind

@@ -13,6 +13,7 @@ final class MasterTrials: Sendable {
     private let serving: ServingCertificate
     private let offerer: AddressOfferer
     private let backups: BackupTrials?
+    private let wayBack: WayBackTrials?
 
     init(
         _ configuration: MasterConfiguration, _ replica: Replica, _ serving: ServingCertificate,
@@ -20,11 +21,18 @@ final class MasterTrials: Sendable {
     ) {
         (self.replica, self.serving, self.offerer) = (replica, serving, offerer)
         backups = configuration.machine.offsiteTrialCommand.map { BackupTrials(command: $0, replica, logger) }
+        wayBack = configuration.machine.wayBackCommand.map { WayBackTrials(command: $0, logger) }
     }
 
-    func start() { backups?.start() }
+    func start() {
+        backups?.start()
+        wayBack?.start()
+    }
 
-    func stop() { backups?.stop() }
+    func stop() {
+        backups?.stop()
+        wayBack?.stop()
+    }
 
     var current: [MasterTrial] {
         var trials: [MasterTrial] = links
@@ -32,6 +40,7 @@ final class MasterTrials: Sendable {
             trials.append(MasterTrial(.sharedAddress, target: address.description, offerer.outcome(for: address)))
         }
         if let outcome = backups?.outcome { trials.append(MasterTrial(.backup, outcome)) }
+        if let outcome = wayBack?.outcome { trials.append(MasterTrial(.wayBack, outcome)) }
         return trials
     }
 

@@ -17,4 +17,6 @@ package struct MachineHooks: Sendable {
     package var offsiteCommand: [String]?
     /// Tries the offsite settings that it gets on its standard input.
     package var offsiteTrialCommand: [String]?
+    /// Checks the way back to kubeadm; nil unless this machine is adopted.
+    package var wayBackCommand: [String]?
 }

@@ -130,6 +130,7 @@ final class HealthWatch: Sendable {
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
         vitals.quotaBytes = Int64(replica.configuration.stateBytesMax)
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
+        (vitals.cluster, vitals.revision) = ("\(replica.configuration.clusterID)", status.revision.rawValue)
         vitals.isCopy = replica.view().get(Key(OriginalCluster.key)) != nil
         vitals.damaged = status.members.filter { status.stateTroubles.wrong.contains($0.id) }.map(\.name)
         vitals.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
