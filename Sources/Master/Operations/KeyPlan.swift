@@ -14,6 +14,17 @@ package struct KeyPlan: Sendable {
         master.signer == wanted.signer && master.trusted == wanted.trusted
     }
 
+    /// Why the key cannot be replaced at all while the cluster has these nodes; nil if it can.
+    package static func obstacle(to key: ClusterKey, among nodes: [JSON]) -> String? {
+        let stock: [String] = nodes.filter {
+            let version: String = $0["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
+            return !version.isEmpty && !version.contains("+tern")
+        }.map(\.name)
+        guard key == .cluster || key == .serviceAccounts, !stock.isEmpty else { return nil }
+        return "Kubernetes' kubelet cannot follow a new key, and runs on \(stock.prefix(5).joined(separator: ", ")). "
+            + "Nothing was changed. Make each such node a Tern worker first"
+    }
+
     /// The reason why a node has not adopted the key yet; nil if it has.
     package func problem(_ node: JSON) -> String? {
         // The node reports the CAs that it trusts (`trusted`), the CAs that signed its own certificates (`issuers`),

@@ -97,6 +97,7 @@ struct KeysCommand: AsyncParsableCommand {
 
         func run() async throws {
             let rollout = try KeyRollout(cluster)
+            try await rollout.requireFollowers(of: key)
             // Each pass brings masters and nodes up to date with the key files, and then advances the files one stage.
             // The rollout prints each updated master below the heading of the stage.
             while true {

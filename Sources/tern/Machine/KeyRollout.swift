@@ -166,6 +166,11 @@ struct KeyRollout {
 
     // MARK: - Nodes
 
+    func requireFollowers(of key: ClusterKey) async throws {
+        let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        if let obstacle = KeyPlan.obstacle(to: key, among: nodes) { throw CommandFailure(obstacle) }
+    }
+
     /// The nodes that have not caught up yet, each with the reason.
     func problems(_ plan: KeyPlan) async throws -> [(node: String, reason: String)] {
         try await connection.client.list(.nodes, namespace: nil, ListOptions()).items.compactMap { node in

@@ -14,6 +14,9 @@ package enum ComponentPod {
     package static let masterTier = "control-plane"
     package static let workerTier = "node"
 
+    /// The node that the pods of a master name if its machine has Kubernetes' kubelet, which would delete them.
+    package static func nodeBesideKubelet(_ master: String) -> String { "\(master)-tern" }
+
     package static func isComponent(_ pod: JSON) -> Bool {
         pod.namespace == namespace && pod.annotations[source] == program && pod.annotations[mirror] != nil
     }

@@ -94,17 +94,29 @@ package struct Bootstrap: Sendable {
     /// whose `autoupdate` annotation is `false` is left alone.
     package func reconcileDefaultRoles() async throws(StatusError) {
         let wanted = DefaultRoles.objects()
+        let isKubeadms: Bool = try await wasMadeByKubeadm()
         for (kind, resource) in [
             ("ClusterRole", GroupVersionResource.clusterRoles), ("ClusterRoleBinding", .clusterRoleBindings),
             ("Role", .roles),
             ("RoleBinding", .roleBindings)
         ] {
-            let objects = wanted.filter { $0.kind == kind }
             let present = try await storedObjects(resource)
+            // kubeadm's manual has operators delete its bindings to harden a cluster.
+            let objects = wanted.filter {
+                $0.kind == kind && !(isKubeadms && $0.name.hasPrefix("kubeadm:") && present[Self.key($0)] == nil)
+            }
             try await writeAll(objects) { object throws(StatusError) in
                 try await reconcile(resource, object, present[Self.key(object)])
             }
         }
+    }
+
+    private func wasMadeByKubeadm() async throws(StatusError) -> Bool {
+        do { _ = try await client.get(.configMaps, namespace: "kube-system", name: "kubeadm-config") } catch {
+            if error.isNotFound { return false }
+            throw error
+        }
+        return true
     }
 
     private func reconcile(_ resource: GroupVersionResource, _ wanted: JSON, _ present: JSON?) async throws(StatusError)

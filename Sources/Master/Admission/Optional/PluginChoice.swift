@@ -30,7 +30,8 @@ package struct PluginChoice: Sendable, Equatable {
 
     /// The plugins that cannot be disabled, because other parts of the cluster depend on them.
     private static let alwaysOn: Set<String> = [
-        "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "MutatingAdmissionPolicy",
+        "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "ClusterTrustBundleAttest",
+        "MutatingAdmissionPolicy",
         "MutatingAdmissionWebhook", "NamespaceExists", "NamespaceLifecycle", "NodeRestriction",
         "PersistentVolumeClaimResize", "PodResizeValidator", "Priority", "ResourceQuota", "RuntimeClass",
         "TaintNodesByCondition", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook"

@@ -14,7 +14,8 @@ package struct PodGarbagePlan: Sendable {
     /// Leaves out the pods that represent a master's components. They name the master as their node, which need not be
     /// a Node.
     package static func candidates(among pods: [PodView], masters: Set<String>) -> [PodView] {
-        pods.filter { pod in
+        let masters: Set<String> = masters.union(masters.map(ComponentPod.nodeBesideKubelet))
+        return pods.filter { pod in
             pod.namespace != ComponentPod.namespace || pod.labels[ComponentPod.label] != ComponentPod.masterTier
                 || !masters.contains(pod.nodeName)
         }
@@ -50,6 +51,9 @@ package struct PodGarbagePlan: Sendable {
             } else if pod.isBeingDeleted && (pod.nodeName.isEmpty || outOfService.contains(pod.nodeName)) {
                 // No kubelet will finish this deletion: the pod has no node, or its node is out of service.
                 changes.append(markFailed(pod, nil) + [forceDelete(pod)])
+            } else if pod.isShutDown && pod.finalizers.isEmpty {
+                // A master may have died between marking the pod and removing it.
+                changes.append([forceDelete(pod)])
             }
         }
         return changes

@@ -70,6 +70,10 @@ final class ComponentPodTask: LeaderTask {
         for master in masters where !nodesOfOtherVersions.contains(master.name) {
             hosts.append(await probeMaster(master.name, master.host))
         }
+        let stockNodes: Set<String> = Set(nodes.filter { !$0.kubeletVersion.contains("+tern") }.map(\.name))
+        for master in masters where stockNodes.contains(master.name) && nodesOfOtherVersions.contains(master.name) {
+            hosts.append(await probeMaster(ComponentPod.nodeBesideKubelet(master.name), master.host))
+        }
         hosts += await probeWorkers(
             nodes.filter { !nodesOfOtherVersions.contains($0.name) && !$0.internalAddress.isEmpty })
         let plan = ComponentPods(now: Timestamp.text(Timestamp.nowSeconds()))
