@@ -13,6 +13,14 @@ package struct ServiceFlags: Hashable, Sendable {
     package var flags: [String]
     /// All other lines of the file.
     private var otherLines: [String]
+    /// The flags that may have any character. Only systemd reads their escapes.
+    private var escapable: Set<String> = []
+
+    /// For a service that only systemd starts.
+    package init(_ role: Role, escaping flags: [String]) {
+        self.init(role, flags: flags)
+        escapable = Set(flags.filter(Self.needsEscapes))
+    }
 
     package init(_ role: Role, flags: [String]) {
         self.role = role
@@ -28,14 +36,34 @@ package struct ServiceFlags: Hashable, Sendable {
         guard let flagsText = settings[Self.variable(role)] else { return nil }
         self.role = role
         flags = Self.words(flagsText)
+        escapable = Set(flags.filter(Self.needsEscapes))
         otherLines = settings.lines(without: Self.variable(role)).filter { !Self.heading(role).contains($0) }
         while otherLines.last?.isEmpty == true { otherLines.removeLast() }
     }
 
-    /// Splits a variable's value into command-line arguments. Quotes within the value are removed, as systemd also
-    /// removes them.
+    /// Splits a variable's value into command-line arguments, with systemd's quotes and backslashes.
     private static func words(_ value: String) -> [String] {
-        value.filter { $0 != "\"" && $0 != "'" }.split { $0.isWhitespace }.map { String($0) }
+        var words: [String] = [""]
+        var (quote, isEscaped): (Unicode.Scalar?, Bool) = (nil, false)
+        for scalar in value.unicodeScalars {
+            if !isEscaped, scalar == "\\" {
+                isEscaped = true
+            } else if !isEscaped, scalar == "\"" || scalar == "'", quote == nil || quote == scalar {
+                quote = quote == nil ? scalar : nil
+            } else if !isEscaped, quote == nil, " \t\n\r".unicodeScalars.contains(scalar) {
+                words.append("")
+            } else {
+                words[words.count - 1].unicodeScalars.append(scalar)
+                isEscaped = false
+            }
+        }
+        return words.filter { !$0.isEmpty }
+    }
+
+    private static func needsEscapes(_ flag: String) -> Bool { !flag.utf8.allSatisfy(isSafeCharacter) }
+
+    private static func escaped(_ text: String, _ special: String) -> String {
+        text.unicodeScalars.map { special.unicodeScalars.contains($0) ? "\\\($0)" : "\($0)" }.joined()
     }
 
     private static func heading(_ role: Role) -> [String] {
@@ -47,12 +75,14 @@ package struct ServiceFlags: Hashable, Sendable {
 
     /// The content of the file. Throws if a flag contains a character that would need quoting.
     package func text() throws(ServiceFlagError) -> String {
-        for flag in flags where flag.isEmpty || !flag.utf8.allSatisfy(Self.isSafeCharacter) {
+        for flag in flags where flag.isEmpty || (Self.needsEscapes(flag) && !escapable.contains(flag)) {
             throw ServiceFlagError(
                 description: "'\(flag)' cannot stand in the service's settings: letters, digits and -_./:=,@%+<>[] only"
             )
         }
-        let flagsText = "\(Self.variable(role))=\"\(flags.joined(separator: " "))\""
+        // systemd removes one level when it reads the file, and another when it splits the value.
+        let words: [String] = flags.map { Self.escaped(Self.escaped($0, " \t\n\r'\"\\"), "\"\\`$") }
+        let flagsText = "\(Self.variable(role))=\"\(words.joined(separator: " "))\""
         return (Self.heading(role) + [flagsText] + otherLines).joined(separator: "\n") + "\n"
     }
 
