@@ -331,7 +331,7 @@ let package = Package(
                 Health NIOCore NIOPosix
                 """),
         tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
-        tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
+        tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),
         tests("WhatIfTests", uses: "API WhatIf"),

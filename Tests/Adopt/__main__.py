@@ -8,7 +8,10 @@ from pathlib import Path
 
 import kubeadm
 from machines import HERE, Lab
+from mishaps import MISHAPS
 from steps import STEPS, crowd
+
+FURTHER = [crowd, *MISHAPS]
 
 
 def main() -> None:
@@ -18,9 +21,10 @@ def main() -> None:
     parser.add_argument("--folder", type=Path, default=HERE.parents[1] / ".build/adopt", help="for the machines' files")
     parser.add_argument("--machines", type=int, choices=[1, 3], default=3)
     parser.add_argument("--keep", action="store_true", help="leave the machines running, for further steps")
-    parser.add_argument("steps", nargs="*", help=f"default: {' '.join(step.__name__ for step in STEPS)}; also: crowd")
+    usual, further = (" ".join(step.__name__ for step in steps) for steps in (STEPS, FURTHER))
+    parser.add_argument("steps", nargs="*", help=f"default: {usual}; also: {further}")
     options = parser.parse_args()
-    named = {step.__name__: step for step in [*STEPS, crowd]}
+    named = {step.__name__: step for step in [*STEPS, *FURTHER]}
     steps = [named[name] for name in options.steps] or STEPS
     lab = Lab(options.folder.resolve(), options.machines)
     sys.stdout.reconfigure(line_buffering=True)

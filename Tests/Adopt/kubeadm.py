@@ -140,9 +140,9 @@ def _connect_pods(lab: Lab) -> None:
         machine.write(
             "/etc/cni/net.d/10-lab.conflist", json.dumps({"cniVersion": "0.4.0", "name": "lab", "plugins": [bridge]})
         )
-        for other in lab.machines:
-            if other is not machine:
-                machine.sh(f"ip route add {ranges[other.name]} via {other.address}")
+        others = [other for other in lab.machines if other is not machine]
+        machine.write("/etc/routes", "".join(f"ip route add {ranges[o.name]} via {o.address}\n" for o in others))
+        machine.sh("sh -e /etc/routes")
     first.sh("kubectl wait --for condition=Ready node --all --timeout 300s")
 
 
@@ -151,6 +151,10 @@ def sign_kubelets(lab: Lab) -> None:
     first = lab.machines[0]
     for machine in lab.machines:
         machine.sh("echo 'serverTLSBootstrap: true' >>/var/lib/kubelet/config.yaml; systemctl restart kubelet")
+    first.sh(
+        r"""kubectl -n kube-system get configmap kubelet-config -o yaml |
+        sed 's/^    kind: KubeletConfiguration$/&\n    serverTLSBootstrap: true/' | kubectl replace -f -"""
+    )
     listing = "kubectl get csr --field-selector spec.signerName=kubernetes.io/kubelet-serving -o name"
     wait("kubelets ask for certificates", lambda: len(first.sh(listing).split()) >= len(lab.machines))
     first.sh(f"kubectl certificate approve $({listing})")

@@ -166,6 +166,7 @@ class Machine:
             f"""
             ip -n {self.lab.switch} link add {self.name} up master br0 type veth peer eth0 netns {self.namespace}
             ip="ip -n {self.namespace}"; $ip address add {self.address}/24 dev eth0
+            $ip link set eth0 address 02:00:00:00:00:{self.address[-2:]}
             $ip link set eth0 up; $ip link set lo up; $ip route add default via 10.77.0.1""",
         )
         spec = json.loads(run("ctr", "oci", "spec"))
@@ -218,6 +219,15 @@ class Machine:
             and self.sh("systemctl is-active containerd"),
             90,
         )
+
+    def boot_again(self) -> None:
+        """After `end`. The machine's systemd starts no enabled unit by itself."""
+        wait("the cable is free", lambda: f"{self.name}@" not in run("ip", "-n", self.lab.switch, "link"), 60)
+        mounts = json.loads((self.folder / "etc/containerd/spec.json").read_text())["mounts"]
+        self.boot({each["source"] for each in mounts if each["type"] == "bind"})
+        self.sh("""sh -e /etc/routes; systemctl start kubelet
+            ! test -L /etc/systemd/system/multi-user.target.wants/tern-master.service ||
+              systemctl start --no-block tern-master""")
 
     def _enter_cgroups(self) -> None:
         for root in cgroup_roots():

@@ -56,13 +56,12 @@ def require_no_plain_text(lab: Lab) -> None:
 
 
 @contextmanager
-def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
-    """No container restarts, no request to the Service fails, no write is lost, and the objects stay as they are."""
-    first = lab.machines[0]
-    objects, containers = shop.objects(first), shop.containers(lab)
+def traffic(lab: Lab) -> Iterator[dict]:
+    """Runs traffic.py. Its findings are in the dictionary afterwards."""
+    first, seen = lab.machines[0], {}
     user = json.loads(first.sh("kubectl config view --raw -o json"))["users"][0]["user"]
     (lab.folder / "user.pem").write_bytes(b"".join(map(base64.b64decode, sorted(user.values()))))
-    traffic = subprocess.Popen(
+    process = subprocess.Popen(
         [
             "ip",
             "netns",
@@ -78,19 +77,32 @@ def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
         stdout=subprocess.PIPE,
     )
     try:
+        yield seen
+    finally:
+        seen.update(json.loads(process.communicate()[0]))
+
+
+def require_writes(machines: list[Machine], seen: dict) -> None:
+    for machine in machines:
+        stored = machine.sh(f"kubectl --server https://{machine.address}:6443 get leases -o name").replace("/", " ")
+        assert set(seen["written"]) <= set(stored.split()), f"{machine.name} lacks writes"
+
+
+@contextmanager
+def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
+    """No container restarts, no request to the Service fails, no write is lost, and the objects stay as they are."""
+    first = lab.machines[0]
+    objects, containers = shop.objects(first), shop.containers(lab)
+    with traffic(lab) as seen:
         yield
         for machine in lab.machines:
             shop.use(machine)
         now = shop.objects(first)
-    finally:
-        seen = json.loads(traffic.communicate()[0])
     print(
         f"  {len(seen['failures'])} of {seen['requests']} requests failed; "
         f"{len(seen['written'])} writes, at most {seen['gap']:.1f} s apart"
     )
-    for machine in lab.machines if keeps_writes else []:
-        stored = machine.sh(f"kubectl --server https://{machine.address}:6443 get leases -o name").replace("/", " ")
-        assert set(seen["written"]) <= set(stored.split()), f"{machine.name} lacks writes"
+    require_writes(lab.machines if keeps_writes else [], seen)
     unexpected = []
     for name in sorted(objects):
         paths = shop.differences(objects[name], now.get(name))

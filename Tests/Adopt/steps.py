@@ -105,14 +105,13 @@ def interrupt(lab: Lab) -> None:
 
 
 def fail_to_start(lab: Lab) -> None:
-    """`revert` brings the cluster back when the first master does not start"""
+    """`run` goes back by itself when the first master does not start"""
     first, fault = lab.machines[0], "/etc/lab/tern-master.service.d/fault.conf"
     first.write(fault, "[Service]\nExecStartPre=/bin/false\n")
     first.sh("systemctl daemon-reload")
     with undisturbed(lab):
         with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda each: adopt(each, "run --rehearsal-seconds 1", "Tern is ready"), lab.machines))
-        everywhere(lab, "revert")
+            list(pool.map(lambda each: refuses(each, "run --rehearsal-seconds 1", "adoption was undone"), lab.machines))
         require_plane(lab, is_tern=False)
     first.sh(f"rm {fault}; systemctl daemon-reload")
 
@@ -156,7 +155,7 @@ def change(lab: Lab) -> None:
 
 
 def refuse_revert(lab: Lab) -> None:
-    """`revert` refuses a kind that kube-apiserver does not have"""
+    """`revert` refuses a kind that kube-apiserver does not have, and a missing image"""
     first = lab.machines[0]
     policy = json.dumps(
         {
@@ -169,20 +168,19 @@ def refuse_revert(lab: Lab) -> None:
     first.sh("kubectl create -f -", policy)
     refuses(first, "revert", "does not serve this kind")
     first.sh("kubectl delete -f -", policy)
+    image = f"lab.test/kube-scheduler:{first.sh('kubeadm version -o short').strip()}"
+    first.sh(f"ctr -n k8s.io images remove {image}; systemctl restart tern-master")
+    refuses(first, "revert", f"crictl pull {image}")
+    wait("the verdict says so", lambda: f"crictl pull {image}" in first.sh("tern doctor || true"))
+    first.sh(f"ctr -n k8s.io images import {lab.folder}/images.tar")
+    assert "nothing forbids" in adopt(first, "check")
 
 
 def interrupt_revert(lab: Lab) -> None:
     """`run` undoes a `revert` that was killed while the masters stopped"""
-    first = lab.machines[0]
     with undisturbed(lab):
         with ThreadPoolExecutor() as pool:
-            list(
-                pool.map(
-                    lambda each: adopt(each, "revert", "Stopping the master" if each is first else "plane is ready"),
-                    lab.machines,
-                )
-            )
-        adopt(first, "run")
+            list(pool.map(lambda each: adopt(each, "revert", "Stopping the master", 0.05), lab.machines))
         everywhere(lab, "run")
         require_plane(lab, is_tern=True)
 
@@ -234,7 +232,7 @@ def kill_anywhere(lab: Lab) -> None:
                 json.loads(each.sh("cat /etc/kubernetes/tern-adoption.json || echo {}")).get("phase")
                 for each in lab.machines
             ]
-            is_undone = phases[0] not in ["returning", None] and chance.random() < 0.5
+            is_undone = not {"returning", None} & set(phases) and chance.random() < 0.5
             is_tern = is_tern if is_undone else not is_tern
             print(f"  killed in {phases}; then '{commands[is_tern]}'")
             everywhere(lab, commands[is_tern])

@@ -32,7 +32,8 @@ enum Samples {
         .etcd: ["--name=a", "--data-dir=/etc/kubernetes/data", "--initial-advertise-peer-urls=https://10.0.0.1:2380"],
         .apiServer: [
             "--advertise-address=10.0.0.1", "--allow-privileged=true", "--etcd-servers=https://127.0.0.1:2379",
-            "--kubelet-preferred-address-types=InternalIP,Hostname", "--client-ca-file=\(pki)/ca.crt"
+            "--kubelet-preferred-address-types=InternalIP,Hostname", "--client-ca-file=\(pki)/ca.crt",
+            "--enable-bootstrap-token-auth=true"
         ],
         .controllerManager: ["--allocate-node-cidrs=true", "--controllers=*,bootstrapsigner,tokencleaner"]
     ]

@@ -64,7 +64,7 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
         ),
-        ("Sources/Master/Adoption", ["API", "KVCore", "KVEtcd", "Objects", "Operations"]),
+        ("Sources/Master/Adoption", ["API", "KVCore", "KVEtcd", "NetPKI", "Objects", "Operations"]),
         ("Sources/Master/Recovery", ["API", "Fencing", "KVCore", "Objects", "Operations", "System"]),
         ("Sources/Master/Kinds", ["Objects", "System", "API", "CEL", "KVCore", "NetPKI"]),
         ("Sources/Master/Access", ["Kinds", "System", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),

@@ -46,6 +46,12 @@ package struct AdoptionRecord: Hashable, Sendable, Codable {
     package var endpoint: String?
     /// What kube-apiserver serves, and so what may be given back to it.
     package var known: KnownKinds = KnownKinds()
+    /// kube-apiserver's version. Records of earlier releases lack it.
+    package var version: String?
+    /// True from the import until the first master has been ready.
+    package var isOnTrial: Bool?
+    /// The ID of the etcd cluster that this machine has made on the way back.
+    package var returnedCluster: UInt64?
 
     package init(_ settings: MasterSettings, machines: [ControlMachine], etcdCluster: UInt64) {
         own = settings.machine
@@ -57,6 +63,19 @@ package struct AdoptionRecord: Hashable, Sendable, Codable {
         flags = settings.flags
         endpoint = settings.endpoint
         encryptionFile = settings.encryptionFile
+    }
+
+    /// The minor number of a version such as `v1.34.3`.
+    package static func minor(of version: String) -> Int? {
+        let parts: [Substring] = version.split(separator: ".")
+        return parts.count > 1 && parts[0] == "v1" ? Int(parts[1]) : nil
+    }
+
+    /// What the kube-apiserver of this manifest would keep. One of an unknown version counts as old.
+    package func kept(by server: StaticPod) -> KnownKinds {
+        let versions: [String] = [version ?? ""] + server.image.split(byte: ":").map(String.init)
+        let minor: Int = versions.compactMap(Self.minor).first ?? 0
+        return known.without(FeatureGates(server["feature-gates"] ?? "").closedFields(minor: minor))
     }
 
     /// The machine that converts the data. The others stop before it, and join it afterwards.

@@ -66,7 +66,9 @@ package struct ExportedStore: Sendable {
         }
         // Controllers write a status again.
         let lost: [String] = unknown.filter { !$0.hasPrefix("status.") }
-        guard lost.isEmpty else { throw AdoptionError("kube-apiserver has no field \(lost.joined(separator: ", "))") }
+        guard lost.isEmpty else {
+            throw AdoptionError("kube-apiserver has no field \(lost.joined(separator: ", ")), or its gate is closed")
+        }
         if entry.resource == .nodes,
             entry.object["status", "nodeInfo", "kubeletVersion"]?.string?.contains("+tern.") == true
         {

@@ -8,12 +8,35 @@ enum FlagRule: Hashable {
     case file
     /// Tern behaves as with this value, and as with no other.
     case fixed(String)
+    /// Tern has no gates, so each must say what it does anyway.
+    case gates
     /// The value must be this file of kubeadm's `pki` directory.
     case identity(String)
     /// It connects kubeadm's components with each other, or `MasterSettings` reads it.
     case consumed
     /// It tunes a program that no longer runs.
     case dropped
+
+    /// Go reads `True` and `1` in these too.
+    static let booleans: String = """
+        allow-privileged enable-bootstrap-token-auth service-account-lookup anonymous-auth enable-priority-and-fairness
+        service-account-extend-token-expiration allocate-node-cidrs disable-force-detach-on-timeout
+        enable-garbage-collector enable-hostpath-provisioner enable-dynamic-provisioning
+        audit-log-batch-throttle-enable audit-log-truncate-enabled audit-webhook-batch-throttle-enable
+        audit-webhook-truncate-enabled
+        """
+    /// Go joins the values of these if they are repeated.
+    static let lists: String = """
+        enable-admission-plugins disable-admission-plugins authorization-mode api-audiences tls-cipher-suites
+        oidc-signing-algs controllers feature-gates requestheader-allowed-names requestheader-username-headers
+        requestheader-uid-headers requestheader-group-headers requestheader-extra-headers-prefix
+        """
+
+    static func names(_ names: String, include name: String) -> Bool {
+        names.split(whereSeparator: \.isWhitespace).contains {
+            $0.hasSuffix("*") ? name.hasPrefix($0.dropLast()) : $0 == name
+        }
+    }
 
     /// A name that ends with `*` stands for all that begin like it. The first match counts.
     private typealias Table = [(rule: FlagRule, names: String)]
@@ -26,15 +49,12 @@ enum FlagRule: Hashable {
             case .controllerManager: controllerManager + client
             case .scheduler: [(.file, "config")] + client
             }
-        return (own + common).first { row in
-            row.names.split(whereSeparator: \.isWhitespace).contains {
-                $0.hasSuffix("*") ? name.hasPrefix($0.dropLast()) : $0 == name
-            }
-        }?.rule
+        return (own + common).first { names($0.names, include: name) }?.rule
     }
 
     private static let common: Table = [
-        (.dropped, "v vmodule logging-format log-* profiling contention-profiling")
+        (.dropped, "v vmodule logging-format log-* profiling contention-profiling"), (.gates, "feature-gates"),
+        (.fixed("external"), "cloud-provider"), (.fixed("true"), "enable-garbage-collector")
     ]
 
     private static let etcd: Table = [
@@ -44,13 +64,13 @@ enum FlagRule: Hashable {
             """
             name data-dir listen-client-urls listen-peer-urls advertise-client-urls initial-* cert-file key-file
             client-cert-auth peer-cert-file peer-key-file peer-client-cert-auth snapshot-count listen-metrics-urls
-            feature-gates experimental-* watch-progress-notify-interval
+            feature-gates experimental-* watch-progress-notify-interval heartbeat-interval election-timeout
             """
         ),
         (
             .dropped,
             """
-            heartbeat-interval election-timeout quota-backend-bytes auto-compaction-* max-* metrics logger
+            quota-backend-bytes auto-compaction-* max-* metrics logger
             cipher-suites tls-min-version auto-tls peer-auto-tls
             """
         )
@@ -62,14 +82,15 @@ enum FlagRule: Hashable {
         (.identity("sa.key"), "service-account-signing-key-file"),
         (.identity("apiserver.crt"), "tls-cert-file"),
         (.fixed("true"), "allow-privileged enable-bootstrap-token-auth service-account-lookup"),
-        (.fixed("/registry"), "etcd-prefix"),
+        (.fixed("/registry"), "etcd-prefix"), (.fixed("etcd3"), "storage-backend"),
+        (.fixed("lease"), "endpoint-reconciler-type"),
         (
             .consumed,
             """
             advertise-address etcd-servers etcd-cafile etcd-certfile etcd-keyfile kubelet-client-certificate
             kubelet-client-key kubelet-preferred-address-types proxy-client-cert-file proxy-client-key-file
             tls-private-key-file encryption-provider-config encryption-provider-config-automatic-reload
-            enable-aggregator-routing audit-log-path service-account-key-file
+            enable-aggregator-routing audit-log-path service-account-key-file tls-min-version tls-cipher-suites
             """
         ),
         (
@@ -87,14 +108,14 @@ enum FlagRule: Hashable {
             disable-admission-plugins authorization-mode authorization-webhook-* oidc-* requestheader-* audit-*
             enable-priority-and-fairness max-requests-inflight max-mutating-requests-inflight api-audiences
             service-account-issuer service-account-jwks-uri service-account-extend-token-expiration
-            service-account-max-token-expiration tls-min-version tls-cipher-suites
+            service-account-max-token-expiration
             """
         ),
         (
             .dropped,
             """
             watch-cache* etcd-compaction-interval request-timeout min-request-timeout goaway-chance shutdown-*
-            delete-collection-workers http2-max-streams-per-connection
+            delete-collection-workers http2-max-streams-per-connection apiserver-count default-watch-cache-size
             """
         )
     ]
@@ -106,8 +127,12 @@ enum FlagRule: Hashable {
         (.identity("sa.key"), "service-account-private-key-file"),
         (
             .consumed,
-            "controllers allocate-node-cidrs cluster-name service-cluster-ip-range use-service-account-credentials"
+            """
+            controllers allocate-node-cidrs cluster-name service-cluster-ip-range use-service-account-credentials
+            configure-cloud-routes enable-hostpath-provisioner
+            """
         ),
+        (.fixed("true"), "enable-dynamic-provisioning"),
         (
             .carried,
             """
@@ -117,7 +142,7 @@ enum FlagRule: Hashable {
             disable-force-detach-on-timeout legacy-service-account-token-clean-up-period
             """
         ),
-        (.dropped, "concurrent-*")
+        (.dropped, "concurrent-* flex-volume-plugin-dir")
     ]
 
     /// The flags that the controller manager and the scheduler share.

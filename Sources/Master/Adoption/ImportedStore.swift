@@ -25,6 +25,10 @@ package struct ImportedStore: Sendable {
         etcd.forEach(.all) { record in
             let key: String = String(decoding: record.key.bytes, as: UTF8.self)
             if Self.leftOut.contains(where: { record.key.bytes.starts(with: $0.utf8) }) { return true }
+            if OldVersions.removedPrefixes.contains(where: { record.key.bytes.starts(with: $0.utf8) }) {
+                verdict.notes.append("etcd's key \(key) is left out: Kubernetes has removed its kind")
+                return true
+            }
             do { try convert(record, key) } catch { verdict.refusals.append("etcd's key \(key): \(error)") }
             return true
         }

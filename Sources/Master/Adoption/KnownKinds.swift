@@ -7,8 +7,16 @@ package struct KnownKinds: Hashable, Sendable, Codable {
     private var types: [String: [String: String]] = [:]
     /// The type of each `apiVersion kind`.
     private var kinds: [String: String] = [:]
+    /// The fields behind closed gates, each after the name of its type or of the field that has it.
+    private var closed: Set<String>?
 
     package init() {}
+
+    package func without(_ fields: Set<String>) -> KnownKinds {
+        var known: KnownKinds = self
+        known.closed = fields
+        return known
+    }
 
     /// `document` is the answer to `/openapi/v2`.
     package init(openAPI document: JSON) {
@@ -33,8 +41,12 @@ package struct KnownKinds: Hashable, Sendable, Codable {
     private func unknownFields(_ value: JSON, type: String, at path: String) -> [String] {
         guard let fields = types[type] else { return [] }
         if let elements = value.array { return elements.flatMap { unknownFields($0, type: type, at: path) } }
+        let holders: [Substring] = [type, path].compactMap { $0.split(byte: ".").last }
         return (value.object ?? [:]).members.flatMap { member -> [String] in
-            guard let inner = fields[member.key] else { return member.value.isNull ? [] : [path + member.key] }
+            let isClosed: Bool = holders.contains { closed?.contains("\($0).\(member.key)") == true }
+            guard let inner = fields[member.key], !isClosed else {
+                return member.value.isNull ? [] : [path + member.key]
+            }
             return inner.isEmpty ? [] : unknownFields(member.value, type: inner, at: "\(path)\(member.key).")
         }
     }

@@ -10,11 +10,6 @@ enum KubernetesLayout {
         "services": "services/specs", "ingresses": "ingress"
     ]
     private static let groupsInKeys: Set<String> = ["apiextensions.k8s.io", "apiregistration.k8s.io"]
-    /// Stored versions that Tern does not serve, and that have the fields of `v1`.
-    private static let equalToV1: Set<String> = [
-        "networking.k8s.io/v1beta1", "storage.k8s.io/v1beta1", "resource.k8s.io/v1beta2",
-        "apiregistration.k8s.io/v1beta1", "admissionregistration.k8s.io/v1beta1"
-    ]
 
     /// The built-in resources that have stored objects, each in the version that Tern stores.
     static let resources: [ResourceSchema] = {
@@ -40,14 +35,14 @@ enum KubernetesLayout {
     /// Decodes the value of a built-in object, and gives it the defaults with which it is served.
     static func object(_ value: [UInt8], _ resource: ResourceSchema) throws -> JSON {
         let table: SchemaTable = .standard
-        var tree: JSON =
-            value.starts(with: SchemaTable.protobufMagic)
-            ? try table.decodeProtobuf(try relabelled(value)) : try JSON.parse(value)
-        if tree.apiVersion == LegacyDefinition.apiVersion { tree = LegacyDefinition.converted(tree) }
-        tree["apiVersion"] = .string(servedVersion(tree.apiVersion))
-        let kind: GroupVersionKind = GroupVersionKind(apiVersion: tree.apiVersion, kind: tree.kind)
+        var (tree, version): (JSON, String) = try decoded(value)
+        if version == LegacyDefinition.apiVersion { tree = LegacyDefinition.converted(tree) }
+        if OldVersions.likeV1.contains(version) { try OldVersions.upgrade(&tree, from: version) }
+        version = servedVersion(tree.apiVersion)
+        tree["apiVersion"] = .string(version)
+        let kind: GroupVersionKind = GroupVersionKind(apiVersion: version, kind: tree.kind)
         guard table.resource(kind: kind)?.resource.stored == resource.resource.stored else {
-            throw AdoptionError("it is stored as \(kind), which Tern cannot read")
+            throw OldVersions.unreadable(version, resource.plural)
         }
         let checked: CheckedObject = try table.check(tree, as: kind)
         guard checked.unknownPaths.isEmpty else {
@@ -59,7 +54,22 @@ enum KubernetesLayout {
     }
 
     private static func servedVersion(_ apiVersion: String) -> String {
-        equalToV1.contains(apiVersion) ? "\(apiVersion.prefix { $0 != "/" })/v1" : apiVersion
+        OldVersions.likeV1.contains(apiVersion) ? "\(apiVersion.prefix { $0 != "/" })/v1" : apiVersion
+    }
+
+    /// The object, and the version in which it was stored.
+    private static func decoded(_ value: [UInt8]) throws -> (JSON, String) {
+        guard value.starts(with: SchemaTable.protobufMagic) else {
+            let tree: JSON = try JSON.parse(value)
+            return (tree, tree.apiVersion)
+        }
+        var reader: ProtobufReader = ProtobufReader(value.dropFirst(SchemaTable.protobufMagic.count))
+        guard try reader.next(), reader.field == 1 else { throw AdoptionError("it names no kind") }
+        let (version, kind): (String, String) = try reader.stringPair()
+        do { return (try SchemaTable.standard.decodeProtobuf(try relabelled(value)), version) } catch {
+            if version.hasSuffix("v1") { throw error }
+            throw OldVersions.unreadable(version, kind)
+        }
     }
 
     /// The protobuf value with `servedVersion` in its envelope.
@@ -67,7 +77,8 @@ enum KubernetesLayout {
         var reader: ProtobufReader = ProtobufReader(value.dropFirst(SchemaTable.protobufMagic.count))
         guard try reader.next(), reader.field == 1 else { return value }
         let type: (key: String, value: String) = try reader.stringPair()
-        guard equalToV1.contains(type.key), try reader.next(), reader.field == ProtobufEnvelope.bodyField else {
+        guard OldVersions.likeV1.contains(type.key), try reader.next(), reader.field == ProtobufEnvelope.bodyField
+        else {
             return value
         }
         let body: [UInt8] = try reader.byteArray()

@@ -1,9 +1,11 @@
 // Translates the manifests of one kubeadm machine into the flags of the master that replaces them. Where the defaults
 // of Kubernetes and Tern differ, the cluster keeps those of Kubernetes. No I/O.
 import API
+import NetPKI
 
 package struct MasterSettings: Sendable {
     package static let auditLog: String = "/var/log/tern/audit.log"
+    private static let etcdElectionMilliseconds: Int = 1000
     private static let kubernetesDefaults: [(name: String, value: String)] = [
         ("secure-port", "6443"), ("service-cluster-ip-range", "10.0.0.0/24"), ("node-monitor-grace-period", "50s"),
         ("default-not-ready-toleration-seconds", "300"), ("default-unreachable-toleration-seconds", "300")
@@ -19,18 +21,21 @@ package struct MasterSettings: Sendable {
     package private(set) var etcdDirectory: String = ""
     /// kubeadm's `controlPlaneEndpoint`.
     package private(set) var endpoint: String?
+    /// Whether the controller manager provisions volumes of `kubernetes.io/host-path`, which Tern does not.
+    package private(set) var provisionsHostPaths: Bool = false
     private let pki: String
+    private let resolve: @Sendable (String) -> String
 
     package var apiPort: Int { value("secure-port").flatMap { Int($0) } ?? 6443 }
 
-    /// `pki` is kubeadm's directory with the CAs.
-    package init(_ pods: [StaticPod], pki: String) {
-        self.pki = pki
+    /// `pki` is kubeadm's directory with the CAs. `resolve` follows the links in a path.
+    package init(_ pods: [StaticPod], pki: String, resolve: @escaping @Sendable (String) -> String = { $0 }) {
+        (self.pki, self.resolve) = (pki, resolve)
         machine = ControlMachine(
             name: pods.first { $0.component == .etcd }?["name"] ?? "",
             address: pods.first { $0.component == .apiServer }?["advertise-address"] ?? "")
         for pod in pods {
-            for flag in pod.flags { translate(flag, pod) }
+            for flag in pod.settings where pod[flag.name] != nil && !flag.value.isEmpty { translate(flag, pod) }
             for name in pod.variables {
                 verdict.notes.append("the master does not get the variable \(name) of \(pod.component.fileName)")
             }
@@ -38,7 +43,7 @@ package struct MasterSettings: Sendable {
             case .etcd: readEtcd(pod)
             case .apiServer: readAPIServer(pod)
             case .controllerManager: readControllerManager(pod)
-            case .scheduler: break
+            case .scheduler: keepClosed("scheduler-port", pod)
             }
         }
         for (name, standard) in Self.kubernetesDefaults where value(name) == nil { add(name, standard) }
@@ -81,8 +86,11 @@ package struct MasterSettings: Sendable {
         case .carried: add(flag.name, flag.value)
         case .file: if let path = file(flag.name, flag.value, pod) { add(flag.name, path) }
         case .fixed(let only) where flag.value != only: refuse(pod, flag.name, "Tern works only as with \(only)")
-        case .identity(let name) where pod.hostPath(flag.value) != "\(pki)/\(name)":
+        case .identity(let name) where pod.hostPath(flag.value).map(resolve) != resolve("\(pki)/\(name)"):
             refuse(pod, flag.name, "Tern takes over only \(pki)/\(name), and works with no external CA")
+        case .gates:
+            let unlike: String = FeatureGates(flag.value).unlikeTern.joined(separator: ", ")
+            if !unlike.isEmpty { refuse(pod, flag.name, "Tern works only as Kubernetes 1.36's default for \(unlike)") }
         case .dropped: verdict.notes.append("--\(flag.name) of \(pod.component.rawValue) has no effect in Tern")
         case .fixed, .identity, .consumed: break
         }
@@ -99,6 +107,42 @@ package struct MasterSettings: Sendable {
         if pod["initial-advertise-peer-urls"] != machine.peerURL {
             refuse(pod, "initial-advertise-peer-urls", "a master's store has the API's address: \(machine.peerURL)")
         }
+        // An operator who has raised etcd's timeout knows of slow disks or links.
+        if let election = pod["election-timeout"].flatMap({ Int($0) }), election > Self.etcdElectionMilliseconds {
+            add("heartbeat-interval", pod["heartbeat-interval"] ?? "100")
+            add("election-timeout", "\(election)")
+        }
+        if let urls = pod["listen-metrics-urls"] {
+            verdict.notes.append("\(urls) closes; the store's metrics are among those of the API's /metrics")
+        }
+    }
+
+    /// A master serves all its ports on one address, so it closes one that only loopback could reach.
+    private mutating func keepClosed(_ port: String, _ pod: StaticPod) {
+        guard let address = pod["bind-address"], address == "::1" || address.hasPrefix("127.") else { return }
+        add(port, "0")
+        verdict.notes.append(
+            "the port of \(pod.component.rawValue) was on loopback only, and closes; --\(port) opens it")
+    }
+
+    /// A master's key is ECDSA, whereas kubeadm's is RSA, so each allowed suite brings its twin.
+    private mutating func readTLS(_ pod: StaticPod) {
+        if let version = pod["tls-min-version"] {
+            let isTooOld: Bool = ["VersionTLS10", "VersionTLS11"].contains(version)
+            if isTooOld { verdict.notes.append("clients need TLS 1.2") } else { add("tls-min-version", version) }
+        }
+        guard let named = pod["tls-cipher-suites"]?.split(separator: ",").map(String.init) else { return }
+        let twins: [String] = named.map { $0.replacing("_ECDHE_RSA_", with: "_ECDHE_ECDSA_") }
+        let suites: [String] = (named + twins.filter { !named.contains($0) }).filter { suite in
+            do { _ = try TLSRules(kubernetesMinimum: nil, suites: suite) } catch { return false }
+            return true
+        }
+        let servesOldClients: Bool = named.contains { $0.contains("_WITH_") }
+        guard !suites.isEmpty, !servesOldClients || suites.contains(where: { $0.contains("_ECDSA_") }) else {
+            return refuse(pod, "tls-cipher-suites", "a master needs a suite with ECDHE and AES or ChaCha20")
+        }
+        add("tls-cipher-suites", suites.joined(separator: ","))
+        if suites != named { verdict.notes.append("the cipher suites gain their ECDSA twins, and lose outdated ones") }
     }
 
     private mutating func readAPIServer(_ pod: StaticPod) {
@@ -107,15 +151,21 @@ package struct MasterSettings: Sendable {
         }) {
             refuse(pod, "etcd-servers", "only a cluster whose API servers each use their own machine's etcd is adopted")
         }
-        if pod["allow-privileged"] == nil { refuse(pod, "allow-privileged", "Tern works only as with true") }
-        if pod["kubelet-preferred-address-types"]?.hasPrefix("InternalIP") != true {
-            refuse(pod, "kubelet-preferred-address-types", "masters reach a node by its InternalIP")
+        for name in ["allow-privileged", "enable-bootstrap-token-auth"] where pod[name] == nil {
+            refuse(pod, name, "Tern works only as with true")
         }
+        if pod["kubelet-preferred-address-types"]?.hasPrefix("InternalIP") != true {
+            verdict.notes.append(
+                "masters reach a node by its InternalIP, whatever --kubelet-preferred-address-types says")
+        }
+        readTLS(pod)
         if let path = pod["encryption-provider-config"] {
             encryptionFile = file("encryption-provider-config", path, pod)
         }
-        for flag in pod.flags where flag.name == "service-account-key-file" {
-            if let path = file(flag.name, flag.value, pod), path != "\(pki)/sa.pub" { add(flag.name, path) }
+        for flag in pod.settings where flag.name == "service-account-key-file" {
+            if let path = file(flag.name, flag.value, pod), resolve(path) != resolve("\(pki)/sa.pub") {
+                add(flag.name, path)
+            }
         }
         guard let log = pod["audit-log-path"] else { return }
         add("audit-log-path", log == "-" ? log : Self.auditLog)
@@ -123,6 +173,9 @@ package struct MasterSettings: Sendable {
     }
 
     private mutating func readControllerManager(_ pod: StaticPod) {
+        keepClosed("controller-manager-port", pod)
+        provisionsHostPaths = pod["enable-hostpath-provisioner"] == "true"
+        if provisionsHostPaths { verdict.notes.append("Tern provisions no volumes of kubernetes.io/host-path") }
         // kubeadm names two controllers that Kubernetes does not run by default. Tern does.
         var names: [String] = (pod["controllers"] ?? "*").split(separator: ",").map(String.init)
         if names.contains("*") { names.removeAll { ["bootstrapsigner", "tokencleaner"].contains($0) } }

@@ -35,6 +35,13 @@ package struct Roster: Sendable {
 
     package func stage(of machine: ControlMachine) -> Stage? { words(machine).first.flatMap(Stage.init) }
 
+    /// For the way back: renews the machine's entry, and returns whether each of `others` has done so lately. The entry
+    /// of a command that was given up so ceases to count. `now` is in seconds since 1970.
+    package mutating func renew(_ machine: ControlMachine, awaiting others: [ControlMachine], now: Int) -> Bool {
+        enter(machine, digest: "\(now - now % 10)")
+        return others.allSatisfy { (words($0).last.flatMap { Int($0) } ?? 0) > now - 60 }
+    }
+
     /// One message for each machine that has entered with other settings than `record.own`.
     package func disagreements(with record: AdoptionRecord) -> [String] {
         record.others.filter { stage(of: $0) != nil && words($0).last != words(record.own).last }.map {
@@ -63,6 +70,10 @@ package struct Roster: Sendable {
         guard record.isFirst || stage(of: record.first) != .stopped else {
             throw AdoptionError("\(record.first.name) has begun to swap: finish or undo the command there first")
         }
-        if stage(of: record.own) != nil { object["data", record.own.name] = nil }
+        remove(record.own)
+    }
+
+    package mutating func remove(_ machine: ControlMachine) {
+        if stage(of: machine) != nil { object["data", machine.name] = nil }
     }
 }

@@ -77,8 +77,35 @@ package struct StaticPod: Sendable {
             || self["data-dir"].map { words.contains("--data-dir=\($0)") } == true
     }
 
-    /// The last value of a flag.
-    package subscript(name: String) -> String? { flags.last { $0.name == name }?.value }
+    /// The flags as Go reads them: with one spelling of names and of Booleans, and with repeated lists joined.
+    var settings: [Flag] {
+        var read: [Flag] = []
+        for flag in flags {
+            let name: String = String(flag.name.map { $0 == "_" ? "-" : $0 })
+            let truth: Bool? = FlagRule.names(FlagRule.booleans, include: name) ? Bool(go: flag.value) : nil
+            if FlagRule.names(FlagRule.lists, include: name), let index = read.firstIndex(where: { $0.name == name }) {
+                read[index].value = [read[index].value, flag.value].filter { !$0.isEmpty }.joined(separator: ",")
+            } else {
+                read.append(Flag(name: name, value: truth?.description ?? flag.value))
+            }
+        }
+        return read
+    }
+
+    /// The value of a flag; nil if it is empty.
+    package subscript(name: String) -> String? {
+        settings.last { $0.name == name }.flatMap { $0.value.isEmpty ? nil : $0.value }
+    }
+
+    package var image: String { container["image"]?.string ?? "" }
+
+    /// The machine's paths of the certificates that the component shows, or of the kubeconfig that has one.
+    package var credentialFiles: [String] {
+        [
+            "cert-file", "peer-cert-file", "tls-cert-file", "etcd-certfile", "kubelet-client-certificate",
+            "proxy-client-cert-file", "kubeconfig"
+        ].compactMap { self[$0].flatMap(hostPath) }
+    }
 
     private var container: JSON { pod["spec", "containers"]?[0] ?? .null }
 

@@ -24,7 +24,8 @@ struct AdoptionCheck {
     func run() async throws -> AdoptionRecord {
         let kubeadm: KubeadmMachine = site.kubeadm
         var settings: MasterSettings = MasterSettings(
-            try KubeadmComponent.allCases.map(kubeadm.pod), pki: kubeadm.pki.path)
+            try KubeadmComponent.allCases.map(kubeadm.pod), pki: kubeadm.pki.path, resolve: { Files.realPath($0) ?? $0 }
+        )
         try kubeadm.pki.requireAuthorities()
         try Refusal.require(none: settings.verdict.refusals + leftovers() + kubeadm.copiedManifests())
         try site.requireService()
@@ -38,19 +39,40 @@ struct AdoptionCheck {
             settings, machines: machines, etcdCluster: try await client.position().cluster)
         record.extraNames = settings.extraNames(try kubeadm.pki.servingNames(), machines: machines)
         record.known = KnownKinds(openAPI: try await client.json("/openapi/v2"))
-        let flags: [String] = AdoptionSite.masterFlags(
-            record, directory: site.dataDirectory, members: [record.own.entry])
-        _ = try ServiceFlags(.master, flags: flags).text()
+        record.version = try await client.json("/version")["gitVersion"]?.string
         printLine("Machines: \(record.machines.map(\.name).joined(separator: ", "))")
         printLine("Settings of this master:" + record.flags.map { "\n  \($0)" }.joined())
         if !record.extraNames.isEmpty {
             printLine("Further names of the API: \(record.extraNames.joined(separator: ", "))")
         }
         verdict.add(try await versionsAndKubelets(client))
+        verdict.refusals += try await Self.lastingNeeds(settings, client)
+        verdict.notes += try kubeadm.outdatedProcesses()
+        verdict.notes.append(
+            "nodes may then also list what kube-proxy reads, and NetworkPolicies, as Tern's workers do")
         for note in verdict.notes { printLine("note: \(note)") }
         let copy: SnapshotContents = try await Self.imported(record, site, verdict.refusals)
         try await Rehearsal(site: site, record: record, copy: copy).run(beside: client, seconds: rehearsalSeconds)
         return record
+    }
+
+    /// Settings that stand in objects, and that matter only later.
+    private static func lastingNeeds(_ settings: MasterSettings, _ client: PlaneClient) async throws -> [String] {
+        var refusals: [String] = []
+        if let text = try await client.find(.configMaps, "kubelet-config")?["data", "kubelet"]?.string,
+            case let kubelet = try YAML.parse(text), kubelet["serverTLSBootstrap"] != true,
+            kubelet["tlsCertFile"] == nil
+        {
+            refusals.append(
+                "logs and exec would fail on nodes that join or upgrade: set 'serverTLSBootstrap: true' in the ConfigMap "
+                    + "kubelet-config of kube-system")
+        }
+        guard settings.provisionsHostPaths else { return refusals }
+        let classes: [JSON] = try await client.api.list(.storageClasses, namespace: nil, ListOptions()).items
+        return refusals
+            + classes.filter { $0["provisioner"] == "kubernetes.io/host-path" }.map {
+                "Tern would provision no volumes of the StorageClass \($0.name)"
+            }
     }
 
     /// etcd's current keys, converted. Throws if a key is refused, or if there are other `refusals`.
@@ -63,6 +85,7 @@ struct AdoptionCheck {
             etcd: contents.records, keys: try KubeadmPKI.keys(record.encryptionFile))
         let users: [String] = contents.auth.isEmpty ? [] : ["etcd has users or roles, which a master's store has not"]
         try Refusal.require(none: refusals + users + store.verdict.refusals)
+        for note in store.verdict.notes { printLine("note: \(note)") }
         try store.addSettings(
             extraNames: record.extraNames, endpoint: record.endpoint, revision: contents.revision.next,
             now: Timestamp.nowSeconds())
@@ -94,8 +117,7 @@ struct AdoptionCheck {
     }
 
     private static func versionProblem(_ subject: String, _ version: String?) -> [String] {
-        let parts: [Substring] = (version ?? "").split(separator: ".")
-        if parts.count > 1, parts[0] == "v1", let minor = Int(parts[1]), minorVersions.contains(minor) { return [] }
+        if let minor = version.flatMap(AdoptionRecord.minor), minorVersions.contains(minor) { return [] }
         return [
             "\(subject) has the version '\(version ?? "")', not 1.\(minorVersions.lowerBound) to 1.\(minorVersions.upperBound)"
         ]

@@ -12,6 +12,7 @@ import Worker
 final class AdoptionSite {
     /// Added to the revision at each swap. Watchers list again, because the history before it counts as compacted.
     static let revisionBump: Int64 = 1_000_000
+    private static let restartsMax: Int = 2
     private static let backupTimer: String = "tern-backup.timer"
 
     let kubeadm: KubeadmMachine
@@ -30,8 +31,6 @@ final class AdoptionSite {
     var settingsFile: String { services.settingsFile(.master) }
     /// The master's settings while it must not start.
     var disabledSettingsFile: String { "\(settingsFile).disabled" }
-    /// It stands beside kubeadm's files, because it also says what may be done with them.
-    private var recordFile: String { "\(kubeadm.directory)/tern-adoption.json" }
 
     init(kubeadm: KubeadmMachine, services: MachineServices, patience: Patience) throws {
         (self.kubeadm, self.services, self.patience) = (kubeadm, services, patience)
@@ -59,20 +58,16 @@ final class AdoptionSite {
         return client
     }
 
-    /// Nil if this machine is neither adopted nor on its way.
-    func record() throws -> AdoptionRecord? {
-        guard Files.exists(recordFile) else { return nil }
-        do { return try JSONDecoder().decode(AdoptionRecord.self, from: Data(try Files.read(recordFile))) } catch {
-            throw CommandFailure("\(recordFile) cannot be read: \(error)")
-        }
-    }
+    func record() throws -> AdoptionRecord? { try kubeadm.record() }
+
+    func wayBack(_ record: AdoptionRecord) -> WayBack { WayBack(kubeadm: kubeadm, services: services, record: record) }
 
     func enter(_ phase: AdoptionRecord.Phase, _ record: inout AdoptionRecord) throws {
         record.phase = phase
-        try Files.write(Array(try JSONEncoder().encode(record)), to: recordFile, mode: 0o600, isDurable: true)
+        try Files.write(Array(try JSONEncoder().encode(record)), to: kubeadm.recordFile, mode: 0o600, isDurable: true)
     }
 
-    func removeRecord() throws { try Files.remove(recordFile, isDurable: true) }
+    func removeRecord() throws { try Files.remove(kubeadm.recordFile, isDurable: true) }
 
     // MARK: - The roster
 
@@ -100,11 +95,13 @@ final class AdoptionSite {
         }
     }
 
-    /// Takes the first machine out of the roster, through its own API.
-    func withdrawFirst(_ direction: Roster.Direction, _ record: AdoptionRecord) async throws {
+    /// Takes this machine and the lost ones out of the roster, through its own API.
+    func leaveRoster(_ direction: Roster.Direction, _ record: AdoptionRecord, lost: Set<String> = []) async throws {
         let own: PlaneClient = try client(record.own, port: record.apiPort)
         try await patience.wait(until: "the other machines know that this one stays") { () -> Bool? in
-            try await own.changeRoster(direction) { try $0.withdraw(record) }
+            try await own.changeRoster(direction) { roster in
+                for each in record.adopted where each == record.own || lost.contains(each.name) { roster.remove(each) }
+            }
             return true
         }
     }
@@ -136,14 +133,23 @@ final class AdoptionSite {
         if Files.exists(disabledSettingsFile) { try Files.moveDurably(disabledSettingsFile, to: settingsFile) }
         if !Files.exists(settingsFile) {
             let flags: [String] = Self.masterFlags(record, directory: dataDirectory, members: members)
-            try services.write(ServiceFlags(.master, flags: flags))
+            try services.write(ServiceFlags(.master, escaping: flags))
         }
         guard try services.startUnlessActive(.master, alsoStarting: [Self.backupTimer]) else {
             throw CommandFailure("systemd cannot start the master")
         }
-        do { try await client(record.own, port: record.apiPort).waitUntilReady(as: .tern, patience) } catch {
-            throw CommandFailure("\(error)\n\(services.logTail(.master))")
+        let own: PlaneClient = try client(record.own, port: record.apiPort)
+        let unit: String = MachineServices.unit(.master)
+        func restarts() throws -> Int {
+            Int(try Subprocess.run(["systemctl", "show", "--value", "-p", "NRestarts", unit]).filter(\.isNumber)) ?? 0
         }
+        let before: Int = try restarts()
+        do {
+            try await patience.wait(until: "Tern is ready on \(record.own.name)") { () -> Bool? in
+                guard try restarts() < before + Self.restartsMax else { throw Refusal(["the master keeps exiting"]) }
+                return try await own.isReady(as: .tern) ? true : nil
+            }
+        } catch { throw CommandFailure("\(error)\n\(services.logTail(.master))") }
     }
 
     /// Stops the master so that it stays stopped after a reboot: its unit does not start without the settings.

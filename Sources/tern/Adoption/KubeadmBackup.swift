@@ -29,7 +29,7 @@ struct KubeadmBackup {
         if let file = saved.encryptionFile, encryptionFile == nil {
             throw Refusal(["kube-apiserver had the keys of \(file): name a copy with --encryption-provider-config"])
         }
-        for note in saved.verdict.notes { printLine("note: \(note)") }
+        for note in store.verdict.notes + saved.verdict.notes { printLine("note: \(note)") }
         try store.addSettings(
             extraNames: saved.extraNames(try pki.servingNames(), machines: all.map(\.machine)),
             endpoint: saved.endpoint,
@@ -39,7 +39,8 @@ struct KubeadmBackup {
         converted.records = store.records
         contents = converted
         settings = ServiceFlags(
-            .master, flags: ["--name", saved.machine.name, "--advertise-address", saved.machine.address] + saved.flags)
+            .master,
+            escaping: ["--name", saved.machine.name, "--advertise-address", saved.machine.address] + saved.flags)
     }
 
     private static func requireSameAuthority(_ pki: KubeadmPKI, _ objects: StoredObjects) throws {

@@ -2,6 +2,7 @@
 // sight ("parking"), so that it stays stopped after a reboot.
 import API
 import Adoption
+import FoundationEssentials
 import Glibc
 import Worker
 
@@ -9,8 +10,32 @@ struct KubeadmMachine {
     private static let stopSecondsMax: Int = 120
     static let defaultDirectory: String = "/etc/kubernetes"
     let directory: String
+    private(set) var pki: KubeadmPKI
 
-    var pki: KubeadmPKI { KubeadmPKI(path: "\(directory)/pki") }
+    private static let recordName: String = "tern-adoption.json"
+    static var isAdopted: Bool { Files.exists("\(defaultDirectory)/\(recordName)") }
+
+    /// kubeadm's `certificatesDir` is where kube-apiserver has its CA.
+    init(directory: String) throws {
+        (self.directory, pki) = (directory, KubeadmPKI(path: "\(directory)/pki"))
+        guard [manifest(.apiServer), parked(.apiServer)].contains(where: Files.exists) else { return }
+        let server: StaticPod = try pod(.apiServer)
+        if let file = server["client-ca-file"].flatMap(server.hostPath) {
+            pki = KubeadmPKI(path: Files.parent(of: file))
+        }
+    }
+
+    /// It stands beside kubeadm's files, because it also says what may be done with them.
+    var recordFile: String { "\(directory)/\(Self.recordName)" }
+
+    /// Nil if this machine is neither adopted nor on its way.
+    func record() throws -> AdoptionRecord? {
+        guard Files.exists(recordFile) else { return nil }
+        do { return try JSONDecoder().decode(AdoptionRecord.self, from: Data(try Files.read(recordFile))) } catch {
+            throw CommandFailure("\(recordFile) cannot be read: \(error)")
+        }
+    }
+
     var parking: String { "\(directory)/manifests.before-tern" }
     func manifest(_ component: KubeadmComponent) -> String { "\(directory)/manifests/\(component.fileName)" }
     func parked(_ component: KubeadmComponent) -> String { "\(parking)/\(component.fileName)" }
@@ -38,6 +63,19 @@ struct KubeadmMachine {
         }
     }
 
+    /// Names each component whose process has other flags than its manifest, from which the master gets its own.
+    func outdatedProcesses() throws -> [String] {
+        try KubeadmComponent.allCases.map(pod).filter { pod in
+            try Self.processes(pod).contains { process in
+                let words: [ArraySlice<UInt8>] = try Files.read("/proc/\(process)/cmdline").split(separator: 0)
+                return !words.dropFirst().map { String(decoding: $0, as: UTF8.self) }.elementsEqual(
+                    pod.command.dropFirst())
+            }
+        }.map {
+            "\($0.component.rawValue) runs with other flags than its manifest has: let the kubelet restart it first"
+        }
+    }
+
     /// Parks the components, and waits until their processes have ended.
     func stop(_ components: [KubeadmComponent], apiPort: Int) async throws {
         try Files.makeDirectory(parking, mode: 0o700, isDurable: true)
@@ -59,8 +97,10 @@ struct KubeadmMachine {
     }
 
     /// Throws if kube-apiserver runs on this machine, or may start.
-    func requireStoppedAPIServer() throws {
-        guard !Files.exists(manifest(.apiServer)), try Self.processes(try pod(.apiServer)).isEmpty else {
+    func requireStoppedAPIServer(port: Int) throws {
+        guard !Files.exists(manifest(.apiServer)), try Self.processes(try pod(.apiServer)).isEmpty,
+            try !Self.isListening(port)
+        else {
             throw CommandFailure("kube-apiserver has started again on this machine")
         }
     }

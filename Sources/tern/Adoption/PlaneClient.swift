@@ -25,6 +25,7 @@ final class PlaneClient {
         var isLearner: Bool = false
     }
 
+    private static let lookTimeout: TimeAmount = .seconds(5)
     let machine: ControlMachine
     let api: RESTClient
     private let http: HTTPClient
@@ -84,13 +85,29 @@ final class PlaneClient {
 
     /// The control plane that answers on the API's port. Throws if none does.
     func plane() async throws -> Plane {
-        try await json("/version")["gitVersion"]?.string?.contains("+tern.") == true ? .tern : .kubernetes
+        let response = try await http.send(
+            HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/version", timeout: Self.lookTimeout))
+        guard response.status == 200 else { throw CommandFailure("\(machine.name) answers \(response.status)") }
+        let version: JSON = try JSON.parse(Array(response.body.readableBytesView))
+        return version["gitVersion"]?.string?.contains("+tern.") == true ? .tern : .kubernetes
+    }
+
+    /// Nil unless `tern adopt` shows one there.
+    func standing() async -> Standing? {
+        let post: HTTPEndpoint = HTTPEndpoint(host: machine.address, port: ControlMachine.storePort, isSecure: true)
+        var request = HTTPClientRequest(
+            method: "GET", endpoint: post, target: StandingPost.path, timeout: Self.lookTimeout)
+        request.tls = storeTLS
+        do { return Standing(String(buffer: try await http.send(request).body)) } catch { return nil }
+    }
+
+    func isReady(as wanted: Plane) async throws -> Bool {
+        try await plane() == wanted ? try await api.raw("GET", "/readyz").status == 200 : false
     }
 
     func waitUntilReady(as wanted: Plane, _ patience: Patience) async throws {
         try await patience.wait(until: "\(wanted.rawValue) is ready on \(machine.name)") { () -> Bool? in
-            guard try await plane() == wanted else { return nil }
-            return try await api.raw("GET", "/readyz").status == 200 ? true : nil
+            try await isReady(as: wanted) ? true : nil
         }
     }
 

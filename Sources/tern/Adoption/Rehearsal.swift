@@ -1,5 +1,6 @@
 // Tries a converted copy of the cluster: compares each object with what kube-apiserver serves, and lets a master run on
-// the copy. That master has a network of its own without any device, so it reaches no node, pod or webhook.
+// the copy, under the restrictions of its unit. That master has a network of its own, so it reaches no node, pod or
+// webhook. What it leaves must convert back.
 import API
 import APIClient
 import Adoption
@@ -9,6 +10,7 @@ import KVEtcd
 import KVReplica
 import Master
 import Objects
+import Operations
 import Raft
 import Worker
 
@@ -37,6 +39,8 @@ struct Rehearsal {
         let changes: [String] = try ObjectDifference.changes(
             from: try StoredObjects(trial.records, ring), to: try StoredObjects(after, ring))
         printLine("In its first \(seconds) s on a copy, a master would:" + changes.map { "\n  \($0)" }.joined())
+        let count: Int = try site.wayBack(record).exported(after).count
+        printLine("Afterwards, \(count) objects could be given back.")
     }
 
     private func compare(_ objects: StoredObjects, _ client: PlaneClient) async throws {
@@ -91,25 +95,32 @@ struct Rehearsal {
         // The copy's requests do not belong into the audit log.
         let quiet: [String] =
             flags.contains { $0.hasPrefix("--audit-log-path=") } ? ["--audit-log-path=\(directory)/audit"] : []
-        let master: pid_t = try Subprocess.launch(
-            [
-                "timeout", "--signal=KILL", "\(Self.lifetimeSeconds + seconds)", "unshare", "--net", executablePath(),
-                "master"
-            ]
-                + flags + quiet + ["--bind-address=0.0.0.0"], log: log)
+        let unit: String = "tern-rehearsal"
+        let properties: [String] =
+            UnitSandbox.properties(try Subprocess.run(["systemctl", "cat", MachineServices.unit(.master)]))
+            + ["PrivateNetwork=yes", "RuntimeMaxSec=\(Self.lifetimeSeconds + seconds)"]
+        // The shell opens the log within the restrictions, so a data directory that the unit cannot write shows too.
+        let command: [String] =
+            ["/bin/sh", "-c", "exec \"$@\" >>\"$0\" 2>&1", log, executablePath(), "master"] + flags + quiet
+            + (flags.contains("--bind-address=::") ? [] : ["--bind-address=0.0.0.0"])
+        func isRunning() throws -> Bool { try Subprocess.attempt(["systemctl", "is-active", unit]).status == 0 }
+        if try isRunning() { try Subprocess.run(["systemctl", "stop", unit]) }
+        try Files.write("the unit's own messages: journalctl -u \(unit)\n", to: log)
+        try Subprocess.run(
+            ["systemd-run", "--quiet", "--collect", "--unit=\(unit)"] + properties.map { "--property=\($0)" } + ["--"]
+                + command.map { $0.replacing("$", with: "$$") })
         var end: Int?
         while monotonicMilliseconds() < end ?? .max {
             try await Task.sleep(for: .milliseconds(200))
-            let text: String = try Files.text(log)
-            guard !Subprocess.hasEnded(master) else {
+            let (isAlive, text): (Bool, String) = (try isRunning(), try Files.text(log))
+            guard isAlive else {
                 throw Refusal(
-                    ["a master does not run with these settings:"]
+                    ["a master does not run with these settings under the restrictions of its unit:"]
                         + text.split(separator: "\n").suffix(10).map(String.init))
             }
             if end == nil, text.contains("active on this master") { end = monotonicMilliseconds() + seconds * 1000 }
         }
-        kill(master, SIGTERM)
-        _ = Subprocess.wait(for: master)
+        try Subprocess.run(["systemctl", "stop", unit])
     }
 }
 

@@ -4,11 +4,14 @@
 import API
 import APIClient
 import Adoption
+import KVCore
+import KVEtcd
 import Objects
 import Operations
 import Worker
 
 struct Takeover {
+    private static let importsMax: Int = 4
     let site: AdoptionSite
     let check: AdoptionCheck
 
@@ -18,23 +21,47 @@ struct Takeover {
             record = known
         } else {
             record = try await check.run()
+            try Refusal.require(none: site.kubeadm.outdatedProcesses())
+            try await site.wayBack(record).requireStartable()
             try site.enter(.leavingKubeadm, &record)
         }
         switch record.phase {
         case .leavingKubeadm where record.isFirst: try await importKeys(&record)
-        case .leavingKubeadm: try await standBack(&record)
-        case .tern: break
+        case .leavingKubeadm:
+            guard try await standBack(&record) else {
+                try await goBack("\(record.first.name) has gone back to kubeadm")
+            }
+        case .tern:
+            let survey: Survey = try await Survey(site, record)
+            if let other = survey.returned ?? survey.untouched {
+                throw Refusal(["\(other.machine.name) has gone back to kubeadm: run 'tern adopt revert'"])
+            }
         case .leavingTern: try await Handback(site: site).cancel(&record)
         case .returning: throw Refusal(["etcd may have newer data than the master: finish 'tern adopt revert' first"])
         }
         try await site.kubeadm.stop([.etcd], apiPort: record.apiPort)
         try site.placeImport(record)
         if record.isFirst {
-            try await site.startMaster(record, members: [record.own.entry])
+            do { try await site.startMaster(record, members: [record.own.entry]) } catch  where record.isOnTrial == true
+            {
+                try await goBack("the master does not serve: \(error)")
+            }
+            record.isOnTrial = nil
+            try site.enter(.tern, &record)
         } else {
             try await join(record)
         }
         printLine("Tern serves the cluster on \(record.own.name). 'tern adopt revert' gives it back to kubeadm.")
+    }
+
+    private func goBack(_ reason: String) async throws -> Never {
+        printError("This machine goes back to kubeadm, because \(reason)")
+        if var record = try site.record(), record.phase == .tern {
+            try site.enter(.leavingTern, &record)
+            try site.stopMaster()
+        }
+        try await Handback(site: site).run(self)
+        throw CommandFailure("the adoption was undone, because \(reason)")
     }
 
     /// Equal on machines whose masters would behave alike. It is made of nothing secret.
@@ -64,8 +91,8 @@ struct Takeover {
             try await requireOthersStopped(record)
             try await stopServers(record)
             let directory: String = "\(site.scratch)/store"
-            try await AdoptionCheck.imported(record, site).writeMasterStore(record.own, to: directory)
-            try site.kubeadm.requireStoppedAPIServer()
+            try await finalImport(record).writeMasterStore(record.own, to: directory)
+            try site.kubeadm.requireStoppedAPIServer(port: record.apiPort)
             try Files.removeTree(site.importedStore)
             try Files.moveDurably(directory, to: site.importedStore)
         } catch {
@@ -73,7 +100,19 @@ struct Takeover {
             try await cancel(record)
             throw error
         }
+        record.isOnTrial = true
         try site.enter(.tern, &record)
+    }
+
+    /// The revision must stand still. It also moves when Events expire, so there are several attempts.
+    private func finalImport(_ record: AdoptionRecord) async throws -> SnapshotContents {
+        let client: PlaneClient = try site.client(record.own, port: record.apiPort)
+        for _ in 0..<Self.importsMax {
+            try await site.patience.wait(until: "etcd answers on \(record.own.name)", client.position)
+            let contents: SnapshotContents = try await AdoptionCheck.imported(record, site)
+            if try await client.position().revision == contents.revision { return contents }
+        }
+        throw Refusal(["something still writes to etcd, although the API servers of all machines have stopped"])
     }
 
     /// The roster says that they have stopped. This notices a manifest that somebody has put back: any status counts,
@@ -87,8 +126,8 @@ struct Takeover {
         }
     }
 
-    /// Stops this machine's API server, and waits until the first machine's master serves.
-    private func standBack(_ record: inout AdoptionRecord) async throws {
+    /// Stops this machine's API server, and waits until the first machine's master serves. False if it goes back instead.
+    private func standBack(_ record: inout AdoptionRecord) async throws -> Bool {
         let first: PlaneClient = try site.client(record.first, port: record.apiPort)
         if try await site.patience.wait(until: "\(record.first.name) answers", first.plane) == .kubernetes {
             guard try await first.position().cluster == record.etcdCluster else {
@@ -98,9 +137,18 @@ struct Takeover {
             try await stopServers(record)
             try await site.announceStop(.run, record)
         }
-        try await first.waitUntilReady(as: .tern, site.patience)
+        // The first machine may wait as long for its master, and again on its way back.
+        let patience: Patience = Patience(seconds: 2 * site.patience.seconds)
+        let isAdopted: Bool = try await patience.wait(until: "Tern is ready on \(record.first.name)") {
+            () -> Bool? in
+            if try await first.plane() == .tern { return try await first.isReady(as: .tern) ? true : nil }
+            guard try await first.position().cluster != record.etcdCluster else { return nil }
+            return try await first.plane() == .kubernetes ? false : nil
+        }
+        guard isAdopted else { return false }
         try await stopServers(record)
         try site.enter(.tern, &record)
+        return true
     }
 
     private func join(_ record: AdoptionRecord) async throws {
@@ -122,11 +170,11 @@ struct Takeover {
     }
 
     /// Undoes a run that has started no master. A machine other than the first must have left the roster before.
-    func cancel(_ record: AdoptionRecord) async throws {
+    func cancel(_ record: AdoptionRecord, lost: Set<String> = []) async throws {
         try Files.removeTree(site.importedStore)
         try site.kubeadm.start(KubeadmComponent.allCases)
         try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
-        if record.isFirst { try await site.withdrawFirst(.run, record) }
+        try await site.leaveRoster(.run, record, lost: lost)
         try site.removeRecord()
     }
 }

@@ -6,8 +6,6 @@ struct AdoptCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "adopt", abstract: "Replace the control plane of a running kubeadm cluster, or give it back.",
         discussion: """
-            Adoption is experimental: the way back needs a running master and every machine. Keep a snapshot of etcd.
-
             Run each command as root on every control-plane machine at the same time; they wait for each other. Nodes \
             and pods go on running. An interrupted command can be repeated, and 'run' and 'revert' undo each other.
             """, subcommands: [Check.self, Run.self, Revert.self])
@@ -27,11 +25,14 @@ struct AdoptCommand: AsyncParsableCommand {
             }
         }
 
-        func perform(_ body: (Takeover) async throws -> Void) async throws {
+        func kubeadm() throws -> KubeadmMachine {
             try requireRoot("to read the cluster's keys")
-            let directory: String = "/" + kubeadmDir.split(separator: "/").joined(separator: "/")
+            return try KubeadmMachine(directory: "/" + kubeadmDir.split(separator: "/").joined(separator: "/"))
+        }
+
+        func perform(_ body: (Takeover) async throws -> Void) async throws {
             let site: AdoptionSite = try AdoptionSite(
-                kubeadm: KubeadmMachine(directory: directory), services: machine,
+                kubeadm: try kubeadm(), services: machine,
                 patience: Patience(seconds: waitSeconds))
             do {
                 try await body(
@@ -47,16 +48,22 @@ struct AdoptCommand: AsyncParsableCommand {
     struct Check: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "check",
-            abstract: "Show Tern's settings, rehearse on a copy, and say what forbids the adoption.")
+            abstract: "Show Tern's settings, rehearse on a copy, and say what forbids the adoption.",
+            discussion: "On an adopted machine, it says what forbids the way back.")
         @OptionGroup var options: Options
 
         func run() async throws {
+            let kubeadm: KubeadmMachine = try options.kubeadm()
+            if let record = try kubeadm.record(), [.tern, .leavingTern].contains(record.phase) {
+                try await WayBack(kubeadm: kubeadm, services: options.machine, record: record).check()
+                return printLine("This machine is adopted, and nothing forbids 'tern adopt revert'.")
+            }
             try await options.perform { takeover in
                 if let record = try takeover.site.record(),
                     record.phase != .leavingKubeadm || takeover.site.kubeadm.hasParked
                 {
                     throw CommandFailure(
-                        "this machine is adopted, or on its way: use 'tern adopt run' or 'tern adopt revert'")
+                        "this machine is in the middle of a swap: use 'tern adopt run' or 'tern adopt revert'")
                 }
                 _ = try await takeover.check.run()
                 printLine("Nothing forbids the adoption of this machine, and nothing was changed.")
@@ -77,7 +84,13 @@ struct AdoptCommand: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "revert", abstract: "Give the current objects back to kubeadm's etcd and components.")
         @OptionGroup var options: Options
+        @Option(
+            help:
+                "A control-plane machine that is off and stays off; may be repeated. Writes that only it has are lost.")
+        var lost: [String] = []
 
-        func run() async throws { try await options.perform { try await Handback(site: $0.site).run($0) } }
+        func run() async throws {
+            try await options.perform { try await Handback(site: $0.site, lost: Set(lost)).run($0) }
+        }
     }
 }

@@ -314,6 +314,9 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.offsiteTrialCommand =
             [executablePath(), "offsite", "try", "--name=\(configuration.name)"] + own
         configuration.machine.offsiteCommand = [executablePath(), "offsite", "run"] + own
+        if configuration.machine.runtimeDirectory != nil, KubeadmMachine.isAdopted {
+            configuration.machine.wayBackCommand = [executablePath(), "adopt", "check", "--data-dir", own[1]]
+        }
     }
 
     /// `MasterNode.enter` first joins the existing cluster if the store is empty, and calls its closure when an attempt

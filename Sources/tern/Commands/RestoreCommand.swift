@@ -81,7 +81,7 @@ struct RestoreCommand: AsyncParsableCommand {
         guard identityFile != nil || Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         if rehearse { return try await runRehearsal() }
         try machine.requireNoDeparture()
-        let manifest: String = KubeadmMachine(directory: KubeadmMachine.defaultDirectory).manifest(.apiServer)
+        let manifest: String = try KubeadmMachine(directory: KubeadmMachine.defaultDirectory).manifest(.apiServer)
         guard kubeadmPki == nil || !Files.exists(manifest) else {
             throw CommandFailure("\(manifest) exists: move the control plane's manifests away on every machine first")
         }

@@ -1,0 +1,87 @@
+// Makes the new etcd of `tern adopt revert`: one machine writes its data, and the others join it.
+import API
+import Adoption
+import KVCore
+import KVEtcd
+import KVReplica
+import Worker
+
+extension Handback {
+    /// etcd's next data, complete but not yet in its place. It is empty on a machine that joins.
+    func staged(_ record: AdoptionRecord) -> String { "\(record.etcdDirectory)/member.reverted" }
+
+    func stageEtcd(_ record: inout AdoptionRecord) throws {
+        let cluster: UInt64 = .random(in: 1 ... .max)
+        record.returnedCluster = cluster
+        let stopped: StoppedStore = try StoppedStore(site.store)
+        let current: NewStore = try stopped.begin(after: AdoptionSite.revisionBump)
+        let records: [KeyValue] = try site.wayBack(record).exported(current.records)
+        let files: EtcdDirectory = EtcdDirectory(
+            records, leases: current.leases, revision: current.revision, machine: record.own,
+            member: UInt64.random(in: 1 ... .max), cluster: cluster)
+        let directory: String = staged(record)
+        try Files.removeTree(directory)
+        for name in ["snap", "wal"] { try Files.makeDirectory("\(directory)/\(name)", mode: 0o700, isDurable: true) }
+        let database: PartialFile = try PartialFile("\(directory)/\(EtcdDirectory.databaseFile)")
+        try files.writeDatabase { try database.append(Array($0)) }
+        try database.finish()
+        try Files.write(files.snapshot, to: "\(directory)/\(EtcdDirectory.snapshotFile)", mode: 0o600, isDurable: true)
+        try Files.write(files.log, to: "\(directory)/\(EtcdDirectory.logFile)", mode: 0o600, isDurable: true)
+        printLine("Converted \(records.count) objects of revision \(stopped.machine.revision).")
+    }
+
+    func stageJoin(_ first: ControlMachine, _ record: inout AdoptionRecord) throws {
+        try Files.removeTree(staged(record))
+        try Files.makeDirectory(staged(record), mode: 0o700, isDurable: true)
+        record.machines = [first, record.own]
+    }
+
+    /// Before an interrupted return goes on: the others may have made their own etcd, or the first machine may be lost.
+    func reconsider(_ record: inout AdoptionRecord) async throws {
+        let other: PlaneClient? = try await Survey(site, record, lost: lost).returned
+        if record.isFirst {
+            guard let other, let own = record.returnedCluster, try await other.position().cluster != own else { return }
+            printLine("\(other.machine.name) has gone back without this machine, which now joins it.")
+            try await site.kubeadm.stop(KubeadmComponent.allCases.reversed(), apiPort: record.apiPort)
+            try stageJoin(other.machine, &record)
+            try site.enter(.returning, &record)
+        } else if let other {
+            record.machines = [other.machine, record.own]
+        } else if lost.contains(record.first.name), Files.exists(site.store) {
+            // The store is set aside once this machine's etcd votes.
+            try site.enter(.leavingTern, &record)
+        }
+    }
+
+    /// etcd takes one learner at a time, so the members do not change until this one votes.
+    func joinEtcd(_ record: AdoptionRecord) async throws {
+        let first: PlaneClient = try site.client(record.first, port: record.apiPort)
+        let url: String = record.own.peerURL
+        try await site.patience.wait(until: "this machine's etcd is a voter (\(Self.lostAdvice))") { () -> Bool? in
+            let members: [PlaneClient.Member] = try await first.members()
+            guard let own = members.first(where: { $0.peerURL == url }) else {
+                if let learner = members.first(where: \.isLearner) {
+                    let isLost: Bool = record.adopted.contains {
+                        $0.peerURL == learner.peerURL && lost.contains($0.name)
+                    }
+                    if isLost { try await first.call("Cluster/MemberRemove") { $0.uint64(1, learner.id) } }
+                    return nil
+                }
+                try await first.call("Cluster/MemberAdd") { request in
+                    request.strings(1, [url])
+                    request.bool(2, true)
+                }
+                return nil
+            }
+            if Files.exists(site.kubeadm.parked(.etcd)) {
+                let entries: [String] = members.map { $0.id == own.id ? record.own.entry : "\($0.name)=\($0.peerURL)" }
+                let manifest: [UInt8] = try site.kubeadm.pod(.etcd).manifest(joining: entries)
+                try Files.write(manifest, to: site.kubeadm.parked(.etcd), mode: 0o600, isDurable: true)
+                try site.kubeadm.start([.etcd])
+            }
+            guard own.isLearner else { return true }
+            try await first.call("Cluster/MemberPromote") { $0.uint64(1, own.id) }
+            return nil
+        }
+    }
+}
