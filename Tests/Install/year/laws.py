@@ -99,7 +99,8 @@ def follow_verdict(cluster: Cluster, tried: set[str]) -> None:
                 cluster.attempt(machine, f"timeout 90 {command[0]}")
             lost = cluster.step.name
             is_given_up = re.search(rf"(tern replace|kubectl delete node) {lost}", remedy)
-            if is_given_up and earlier and cluster.step.kind is Kind.ROLLBACK and lost not in tried:
+            is_last_resort = earlier or not command
+            if is_given_up and is_last_resort and cluster.step.kind is Kind.ROLLBACK and lost not in tried:
                 tried.add(lost)
                 print(f"      remedy: replace {lost}", flush=True)
                 cluster.replace(lost)
