@@ -39,6 +39,20 @@ struct LastKnownTests {
         }
     }
 
+    @Test func `a node without pods does not recall its own endpoints`() async throws {
+        try await inScratch { folder in
+            let (client, known) = (MemoryClient(), LastKnown(folder: "\(folder)/known", logger: logger))
+            client.put(
+                .endpointSlices, ["metadata": ["name": "a"], "endpoints": [["nodeName": "w1"], ["nodeName": "w2"]]])
+            _ = try await RecallingClient(client, known).list(.endpointSlices, namespace: nil, ListOptions())
+            #expect(known.save())
+            client.setAway(true)
+            let rebooted = RecallingClient(client, known, emptyNode: "w1")
+            let slices = try await rebooted.list(.endpointSlices, namespace: nil, ListOptions()).items
+            #expect(slices.first?["endpoints"] == [["nodeName": "w2"]])
+        }
+    }
+
     @Test func `a torn file yields its whole lines, and an empty one is not taken for an empty list`() async throws {
         try await inScratch { folder in
             let collection = KnownCollection(path: "\(folder)/services")

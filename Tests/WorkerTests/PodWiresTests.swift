@@ -16,6 +16,7 @@ struct PodWiresTests {
     }
 
     @Test(arguments: [
+        "ip route replace blackhole 10.244.7.2",
         "ip route flush dev vethpod", "ip -6 route delete fd00:7::2", "ip address flush dev vethpod",
         "ip link set vethpod down"
     ])

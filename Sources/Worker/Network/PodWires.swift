@@ -18,29 +18,34 @@ package final class PodWires {
     private var wires: [String: [Wire]] = [:]
     /// The devices at the last comparison; nil if that has failed.
     private var devices: Set<UInt32>?
+    private var calls: Int = 0
 
     package init(results: String = "/var/lib/cni/results") throws(NetlinkError) {
         self.results = results
         losses = try LinkLossMonitor()
     }
 
-    /// Returns whether something was missing. It reads the kernel's tables only after a loss or a change of the pods.
+    /// Returns whether something was missing. It reads the kernel's tables after a loss or a change of the pods, and
+    /// at every third call, because a route that is replaced gives no sign of a loss.
     package func repair() throws(NetlinkError) -> Bool {
         let before: [String: [Wire]] = wires
         wires = [:]
         for name in Files.names(in: results) where name.hasPrefix("tern-") { wires[name] = before[name] ?? read(name) }
-        guard losses.hasLoss(on: devices ?? []) || devices == nil || wires != before else { return false }
+        calls = (calls + 1) % 3
+        guard losses.hasLoss(on: devices ?? []) || devices == nil || wires != before || calls == 0 else { return false }
         devices = nil
         let links = try Links()
-        let routed: Set<CIDR> = try links.destinations(.v4).union(try links.destinations(.v6))
+        let routed: [IPAddress: UInt32] = Dictionary(try links.hostRoutes(.v4) + links.hostRoutes(.v6)) { first, _ in
+            first
+        }
         let addresses = Dictionary(grouping: try links.interfaceAddresses(), by: \.device)
         var (found, wasDamaged): (Set<UInt32>, Bool) = ([], false)
         for wire in wires.values.joined() {
             guard let index = links.index(of: wire.device) else { continue }
             found.insert(index)
             let hasGateway: Bool = addresses[index]?.contains { $0.address == wire.gateway } == true
-            if hasGateway, routed.contains(CIDR(wire.address, clamping: wire.address.family.bits)) { continue }
             do throws(NetlinkError) {
+                if hasGateway, routed[wire.address] == index, try links.isUp(index) { continue }
                 try links.setUp(index)
                 try links.addAddress(wire.gateway, to: index)
                 try links.setRoute(to: wire.address, device: index)

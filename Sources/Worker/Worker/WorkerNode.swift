@@ -90,7 +90,8 @@ package final class WorkerNode: Sendable {
             ? try AddressAnnouncer(
                 nodeAddress: network.nodeAddresses[0], logger: logger, isCutOff: fence.isCutOff,
                 impairment: { board.impairment }) : nil
-        let recalling = RecallingClient(client, lastKnown)
+        let isEmpty: Bool = configuration.overlay != .foreign && !NetworkSettings.hasPodDevices
+        let recalling = RecallingClient(client, lastKnown, emptyNode: isEmpty ? configuration.name : nil)
         services = ServiceAgent(
             client: recalling, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
             announcer: announcer, board: board, logger: logger.forComponent("kube-proxy"))

@@ -129,6 +129,14 @@ extension Links {
             })
     }
 
+    /// The routes of the main table to single addresses, each with its device; 0 for one without.
+    func hostRoutes(_ family: IPFamily) throws(NetlinkError) -> [(IPAddress, UInt32)] {
+        try dumpRoutes(family, nil) { length, attributes in
+            guard length == family.addressBits, let bytes = attributes[UInt16(RTA_DST.rawValue)] else { return nil }
+            return IPAddress(bytes: bytes).map { ($0, Self.parseUInt32(attributes[UInt16(RTA_OIF.rawValue)])) }
+        }
+    }
+
     /// Returns the devices that have a route from an IPv6 router advertisement.
     func advertisedRouteDevices() throws(NetlinkError) -> Set<UInt32> {
         Set(try dumpRoutes(.v6, UInt8(RTPROT_RA)) { $1[UInt16(RTA_OIF.rawValue)].map(Self.parseUInt32) })

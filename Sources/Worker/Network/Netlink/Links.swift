@@ -28,6 +28,14 @@ struct Links {
         return index == 0 ? nil : index
     }
 
+    func isUp(_ index: UInt32) throws(NetlinkError) -> Bool {
+        try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read link \(index)").contains { reply in
+            reply.payload.count >= MemoryLayout<ifinfomsg>.size
+                && reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ifinfomsg.self) }.ifi_flags & UInt32(IFF_UP)
+                    != 0
+        }
+    }
+
     /// The device's MTU, or Ethernet's default if the kernel reports none.
     func mtu(of index: UInt32) throws(NetlinkError) -> UInt32 {
         for reply in try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read link \(index)") {

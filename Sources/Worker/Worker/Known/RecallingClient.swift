@@ -19,12 +19,17 @@ package final class RecallingClient: ObjectClient {
 
     private let client: any ObjectClient
     private let known: LastKnown
+    private let emptyNode: String?
     private let mayRecall: @Sendable () -> Bool
     /// Where the informer of each collection has its objects from; no entry before its first list.
     private let sources = Mutex<[ObjectIdentifier: Source]>([:])
 
-    package init(_ client: any ObjectClient, _ known: LastKnown, mayRecall: @escaping @Sendable () -> Bool = { true }) {
-        (self.client, self.known, self.mayRecall) = (client, known, mayRecall)
+    /// `emptyNode` names this node if none of its pods runs, as after a reboot.
+    package init(
+        _ client: any ObjectClient, _ known: LastKnown, emptyNode: String? = nil,
+        mayRecall: @escaping @Sendable () -> Bool = { true }
+    ) {
+        (self.client, self.known, self.emptyNode, self.mayRecall) = (client, known, emptyNode, mayRecall)
     }
 
     /// Whether no informer relies on the last known objects.
@@ -99,7 +104,13 @@ package final class RecallingClient: ObjectClient {
         do {
             guard let objects = try collection.recall() else { return nil }
             known.logger.notice("no master lists the \(resource.resource); starting with the last known ones")
-            return objects
+            guard resource == .endpointSlices, let emptyNode else { return objects }
+            return objects.map { saved in
+                var slice: JSON = saved
+                slice["endpoints"] = .array(
+                    (saved["endpoints"]?.elements ?? []).filter { $0["nodeName"]?.string != emptyNode })
+                return slice
+            }
         } catch {
             known.logger.warning("cannot read the last known \(resource.resource): \(error)")
             return nil

@@ -66,9 +66,26 @@ package enum NetworkSettings {
                 .map { name, wanted in SettingDifference(name: name, wanted: wanted) }
         }
         let ipv6 = families.contains(.v6) ? differing(ipv6Settings) : []
-        return differing(commonSettings)
+        return differing(commonSettings + deviceForwardingSettings(addresses, logger))
             + (ipv6.isEmpty ? [] : differing(routerAdvertisementSettings(addresses, logger)))
             + ipv6
+    }
+
+    /// Whether a pod of Tern's own network has a device here.
+    static var hasPodDevices: Bool { deviceNames.contains { $0.hasPrefix("veth") && $0 != TrialPod.device } }
+
+    private static var deviceNames: [String] { Files.names(in: "/proc/sys/net/ipv4/conf") }
+
+    /// IPv4's forwarding can be off on one device while `ip_forward` says 1. Devices that pods do not need stay as they are.
+    private static func deviceForwardingSettings(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
+        func setting(_ device: String) -> String { "net/ipv4/conf/\(device)/forwarding" }
+        let closed: [String] = deviceNames.filter { KernelSetting(setting($0)).value == 0 }
+        guard !closed.isEmpty, !closed.contains("all") else { return [] }
+        var needed: [String] = ["default", Overlay.device]
+        do { needed += try LocalAddresses.devicesWithRouters(addresses) } catch {
+            logger.warning("kernel setting: cannot list the node's interfaces: \(error)")
+        }
+        return closed.filter { needed.contains($0) || $0.hasPrefix("veth") }.map { (setting($0), 1) }
     }
 
     /// Returns the `accept_ra=2` settings that keep routes from router advertisements. Without them, enabling IPv6
