@@ -16,7 +16,10 @@ extension Diagnosis {
 
     static func loops(_ masters: [MasterFacts]) -> [Finding] {
         var seen: Set<JSON> = []
-        let troubles: [JSON] = masters.flatMap { $0.loops }.filter { seen.insert($0).inserted }
+        // Every loop fails on a master that cannot serve, and the verdict names that master.
+        let troubles: [JSON] = masters.filter { $0.unready == nil }.flatMap { $0.loops }.filter {
+            seen.insert($0).inserted
+        }
         let unknown: [Finding] = masters.compactMap { (master: MasterFacts) -> Finding? in
             master.loopsError.map {
                 obstacle("master \(master.name)", "the state of its loops is unknown: \($0)", remedy: "ask again")
