@@ -1,4 +1,5 @@
 // The resources and fields that verdicts pass over: `--ignore`. No I/O.
+import API
 
 package struct Exemptions: Sendable {
     private var entries: [(resource: String, field: String?)] = []
@@ -23,4 +24,17 @@ package struct Exemptions: Sendable {
     }
 
     func hasEntry(for resource: String) -> Bool { entries.contains { covers(resource, field: $0.field ?? "") } }
+
+    /// The object without its exempt fields, and without those that the server changes along with them.
+    func remainder(of value: JSON, in resource: String, at path: String = "") -> JSON {
+        if let elements = value.array { return .array(elements.map { remainder(of: $0, in: resource, at: path) }) }
+        guard let object = value.object else { return value }
+        let own: [String] = ["metadata.resourceVersion", "metadata.generation", "metadata.managedFields"]
+        let kept: [JSONObject.Member] = object.compactMap { member in
+            let field: String = path + member.key
+            if own.contains(field) || covers(resource, field: field) { return nil }
+            return JSONObject.Member(key: member.key, value: remainder(of: member.value, in: resource, at: field + "."))
+        }
+        return .object(JSONObject(uniqueMembers: kept))
+    }
 }

@@ -80,8 +80,7 @@ package struct WriteLog: Sendable {
         guard var version = object.resourceVersion.nonEmpty else { return true }
         let resource: String = call.resource.groupResource
         if call.verb != .delete, exemptions.hasEntry(for: resource) {
-            let fields = EndState([call.resource: [object]]).groups(of: resource).values.first?.fields ?? [:]
-            version = "\(object.uid) \(fields.filter { !exemptions.covers(resource, field: $0.key) }.hashValue)"
+            version = "\(exemptions.remainder(of: object, in: resource).hashValue)"
         }
         if versions.count >= Self.objectsMax { versions = [:] }
         return versions.updateValue(version, forKey: call.object) != version
