@@ -106,7 +106,8 @@ import Testing
         map["immutable"] = true
         let store: ImportedStore = try imported([("/registry/configmaps/shop/a", map.serialized())])
         let field: [String] = try exported(store, Samples.known(["ConfigMap": []]), from: nil, to: nil).verdict.refusals
-        #expect(field == ["/registry/core/configmaps/shop/a: kube-apiserver has no field immutable"])
+        #expect(
+            field == ["/registry/core/configmaps/shop/a: kube-apiserver has no field immutable, or its gate is closed"])
         #expect(try exported(store, Samples.known([:]), from: nil, to: nil).verdict.refusals.count == 1)
     }
 

@@ -136,11 +136,12 @@ private final class Listener: ChannelInboundHandler, Sendable {
         }
         try await Task.sleep(for: .milliseconds(100))
         let before = rounds.value
-        #expect(before <= 1 + late)
+        #expect(before <= 1 + 2 * late)
         try await client.writeAndFlush(ByteBuffer(string: "no answer to this"))
-        try await eventually { rounds.value == before + 1 }
+        // The second probe is for a backend that had not yet noticed that it is cut off.
+        try await eventually { rounds.value >= before + 2 }
         try await Task.sleep(for: .milliseconds(100))
-        #expect(rounds.value == before + 1)
+        #expect(rounds.value == before + 2)
         await balancer.stop()
         try await first.close()
     }
