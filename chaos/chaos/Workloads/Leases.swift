@@ -16,6 +16,8 @@ final class Leases: Workload {
     private let site: WorkSite
     private let clients: [RESTClient]
     private let checker = Mutex(LeaseChecker())
+    /// Until when each candidate relies on the lease.
+    private let reliances: Mutex<[String: Moment]> = Mutex([:])
     private var namespace: String { WorkSite.namespace }
 
     init(_ site: WorkSite) throws {
@@ -69,11 +71,16 @@ final class Leases: Workload {
         object["spec", "renewTime"] = .string(Timestamp.microText(Timestamp.nowSeconds()))
         let began = site.journal.now
         // A holder that gives the lease back no longer relies on it, whatever becomes of the request.
-        if releases { checker.withLock { $0.claim(name, from: began - 1, until: began) } }
+        // One whose time has run out has nothing to give up, and may have been replaced since its read.
+        if releases, began < reliances.withLock({ $0[name] ?? 0 }) {
+            checker.withLock { $0.claim(name, from: began - 1, until: began) }
+        }
+        if releases { reliances.withLock { $0[name] = nil } }
         _ = try await client.update(.leases, namespace: namespace, name: Self.lease, object)
         site.journal.note(.acknowledged, since: began)
         let now = site.journal.now
         if !releases {
+            reliances.withLock { $0[name] = began + Self.durationSeconds * 1000 }
             checker.withLock { $0.claim(name, from: now, until: began + Self.durationSeconds * 1000) }
         }
     }
