@@ -18,6 +18,9 @@ import Testing
         #expect(pod["status", "phase"]?.string == phase)
         let ready = pod["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
         #expect((ready?["status"] == "True") == isReady)
-        #expect(SimulatedPod(pod: pod, now: 200).status(address: "10.244.0.1") == pod["status"])
+        #expect(SimulatedPod(pod: pod, now: 110).status(address: "10.244.0.1") == pod["status"])
+        let later = SimulatedPod(pod: pod, now: 130).status(address: "10.244.0.1")
+        let restarts: Int64 = policy == "OnFailure" ? 3 : 0
+        #expect(later["phase"]?.string == phase && later["containerStatuses"]?[0]?["restartCount"]?.int == restarts)
     }
 }
