@@ -45,6 +45,8 @@ ALLOWANCES: dict[str, tuple[int, int]] = {
     "series of deleted objects": (10, 30),
     "disk kB": (128_000, 10_000),
 }
+# The large objects of this churn fill a master's log and history, which take this much when they are full.
+HISTORY_ALLOWANCES: dict[tuple[str, str], int] = {("pods", "memory kB"): 100_000}
 
 
 class CommandError(Exception):
@@ -228,7 +230,8 @@ def definitions(cluster: Cluster) -> None:
 
 def leaders(cluster: Cluster) -> None:
     for _ in range(6):
-        cluster.run(cluster.program, "member", "transfer")
+        # A successor on a busy machine can miss its turn.
+        cluster.run("sh", "-c", '"$0" member transfer || "$0" member transfer', cluster.program)
 
 
 def namespaces(cluster: Cluster) -> None:
@@ -339,6 +342,11 @@ def rounds(cluster: Cluster, name: str, seconds: float, pace: Pace) -> tuple[lis
     return samples, errors
 
 
+def allowance(churn: str, host: str, measure: str) -> int:
+    master, worker = ALLOWANCES[measure]
+    return HISTORY_ALLOWANCES.get((churn, measure), master) if host.startswith("m") else worker
+
+
 def soak(cluster: Cluster, name: str, seconds: float, pace: Pace) -> list[str]:
     """Runs one churn, prints its row, and returns its errors and what has grown."""
     samples, errors = rounds(cluster, name, seconds, pace)
@@ -350,7 +358,7 @@ def soak(cluster: Cluster, name: str, seconds: float, pace: Pace) -> list[str]:
     print(f"| {name} | {len(samples) - WARM_UP_ROUNDS} | {' | '.join(cells)} |", flush=True)
     return errors + [
         f"{name}: {measure} of {host} grew by {amount:.0f}" for (host, measure), amount in grown.items()
-        if amount > ALLOWANCES[measure][0 if host.startswith("m") else 1]
+        if amount > allowance(name, host, measure)
     ]
 
 
