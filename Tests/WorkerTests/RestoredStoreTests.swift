@@ -49,12 +49,13 @@ struct RestoredStoreTests {
         #expect(pods.decide(now: 9).statuses.count == 1)
     }
 
-    @Test(arguments: [true, false]) func `a pod that returns during its removal starts anew`(_ stays: Bool) {
+    @Test(arguments: [true, false], [true, false])
+    func `a pod that returns during its removal starts anew`(_ stays: Bool, isListed: Bool) {
         var pods = NodePods(hostIPs: ["10.0.0.1"])
         pods.sync([Self.pod(version: 5)], now: 1)
         pods.observe([:], epochs: pods.epochs, now: 2)
         pods.remove(uid: "u1")
-        pods.sync([Self.pod(version: 5)], now: 3)
+        if isListed { pods.sync([Self.pod(version: 5)], now: 3) } else { pods.upsert(Self.pod(version: 5), now: 3) }
         if !stays { pods.remove(uid: "u1") }
         #expect(pods.decide(now: 4).actions.contains { if case .cleanUp = $0.1 { true } else { false } })
         _ = pods.finished("u1", .cleaned, now: 5)
