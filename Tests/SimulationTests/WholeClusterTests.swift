@@ -62,7 +62,7 @@ import Testing
         "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 35,
         "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15,
         "guardWithoutWatchdog": 6, "startNeedsNoPermit": 6, "fenceIgnoresWitnesses": 21, "workerIgnoresFence": 12,
-        "nobodyVouches": 2, "testimonyIsLost": 11, "restoreKeepsRevision": 7, "restoreAwaitsNoReports": 2
+        "nobodyVouches": 2, "testimonyIsLost": 11, "restoreKeepsRevision": 7, "restoreAwaitsNoReports": 6
     ]
 
     /// Hardly any script has what this mistake needs. Without its other steps, the result depends less on chance.

@@ -14,7 +14,14 @@ extension World {
         let now: Int64 = Int64(Timestamp.nowSeconds() * 1000)
         let bump: Int64 = Generation.bump(from: backup.revision, atUnixMilliseconds: now) ?? Generation.bumpWithoutTime
         let revision: Revision = Revision(backup.revision.rawValue + (mistake == .restoreKeepsRevision ? 0 : bump))
-        var objects: RestoredObjects = RestoredObjects(backup.tree, revision: revision, keys: nil)
+        var records: OrderedTree = backup.tree
+        // The old Leases alone would make the workers wait, as after a rollback.
+        if mistake == .restoreAwaitsNoReports {
+            backup.tree.forEach(.prefix(Key("/registry/coordination.k8s.io/leases/kube-node-lease/"))) {
+                records.remove($0.key) != nil
+            }
+        }
+        var objects: RestoredObjects = RestoredObjects(records, revision: revision, keys: nil)
         do { if mistake != .restoreAwaitsNoReports { _ = try objects.awaitFencingReports() } } catch {
             preconditionFailure("a backup cannot be read: \(error)")
         }
