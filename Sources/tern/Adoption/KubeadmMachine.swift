@@ -8,6 +8,8 @@ import Worker
 
 struct KubeadmMachine {
     private static let stopSecondsMax: Int = 120
+    /// More than two of the kubelet's looks at its manifests. Before those, it might start an ended process again.
+    private static let kubeletSeconds: Int = 45
     static let defaultDirectory: String = "/etc/kubernetes"
     let directory: String
     private(set) var pki: KubeadmPKI
@@ -82,6 +84,7 @@ struct KubeadmMachine {
         for component in components where Files.exists(manifest(component)) {
             try Files.moveDurably(manifest(component), to: parked(component))
         }
+        let overdue: Int = monotonicMilliseconds() + 1000 * Self.kubeletSeconds
         for component in components {
             let pod: StaticPod = try pod(component)
             let name: String = "the kubelet stops \(component.rawValue)"
@@ -91,6 +94,8 @@ struct KubeadmMachine {
                 if component == .apiServer, try !Self.isListening(apiPort) {
                     for process in running { kill(process, SIGKILL) }
                 }
+                // A kubelet that has reached no API since its start forgets a parked pod, but does not stop it.
+                if monotonicMilliseconds() > overdue { for process in running { kill(process, SIGTERM) } }
                 return running.isEmpty ? true : nil
             }
         }

@@ -6,6 +6,8 @@ struct AdoptCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "adopt", abstract: "Replace the control plane of a running kubeadm cluster, or give it back.",
         discussion: """
+            Adoption is experimental, so keep a snapshot of etcd.
+
             Run each command as root on every control-plane machine at the same time; they wait for each other. Nodes \
             and pods go on running. An interrupted command can be repeated, and 'run' and 'revert' undo each other.
             """, subcommands: [Check.self, Run.self, Revert.self])
