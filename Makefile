@@ -157,7 +157,7 @@ soak: ## repeat each sort of churn and fail if memory, descriptors, threads, met
 	$(call quietly,--product tern)
 	python3 bench/soak.py .build/release/tern $(addprefix --minutes ,$(MINUTES)) $(if $(CHURNS),--churns $(CHURNS))
 
-bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, scale, objects or overload, RUNS=n KILLS=n
+bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, ha, scale, objects or overload, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
 	@/usr/bin/python3 -c 'import grpc' 2>/dev/null || (echo "installing python3-grpcio" && apt-get install -y -q \
 		--no-install-recommends --no-remove python3-grpcio)
@@ -166,6 +166,10 @@ ifeq ($(WHAT),workers)
 else ifeq ($(WHAT),definitions)
 	$(call quietly,--product tern)
 	python3 bench/definitions.py .build/release/tern
+else ifeq ($(WHAT),ha)
+	@sh scripts/packages.sh ha
+	$(call quietly,--product tern)
+	python3 -B bench/ha .build/release/tern --upstream '$(UPSTREAM)' --count $(KILLS) $(OPTIONS)
 else ifeq ($(WHAT),idle)
 	$(call quietly,--product tern)
 	python3 bench/idle.py .build/release/tern $(OPTIONS)

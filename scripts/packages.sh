@@ -8,6 +8,7 @@
 #   packages.sh model     for the model of Raft: `make test-long`
 #   packages.sh adopt     for `make test-adopt`
 #   packages.sh health    for `make test-health`
+#   packages.sh ha        for `make bench WHAT=ha`
 #   packages.sh drivers   for `make twin WHAT=drivers`
 #   packages.sh emulate   for packages of another architecture: `make deb ARCH=arm64`
 #   packages.sh arm64     for `make test-arm64`
@@ -19,7 +20,7 @@ purpose=${1:-cluster}
 want=
 need() { PATH="$PATH:/usr/sbin:/sbin" command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
 is() { for each in "$@"; do [ "$purpose" != "$each" ] || return 0; done; return 1; }
-if is cluster build test adopt health; then
+if is cluster build test adopt health ha; then
   need containerd containerd; need ctr containerd; need runc runc; need conntrack conntrack; need ip iproute2
   need nsenter util-linux; need mount mount; need wget wget
   [ -e /usr/lib/cni/bridge ] || [ -e /opt/cni/bin/bridge ] || want="$want containernetworking-plugins"
@@ -28,8 +29,9 @@ if is cluster build test adopt health; then
   [ -e /etc/ssl/certs/ca-certificates.crt ] || want="$want ca-certificates"
   [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
 fi
-if is build test adopt health; then need nft nftables; fi
+if is build test adopt health ha; then need nft nftables; fi
 if is health; then need age age; need rclone rclone; need mkfs.ext4 e2fsprogs; fi
+if is ha; then need haproxy haproxy; need openssl openssl; fi
 if is adopt; then need systemctl systemd; need curl curl; need openssl openssl; need /usr/bin/python3 python3; fi
 if is emulate arm64; then need qemu-aarch64 qemu-user; need aarch64-linux-gnu-strip binutils-aarch64-linux-gnu; fi
 if is arm64; then

@@ -1,0 +1,189 @@
+"""Two control planes of three machines each. Both run in the network namespaces of one development cluster."""
+
+import contextlib
+import enum
+import hashlib
+import json
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+ADDRESSES: dict[str, str] = {"m1": "10.89.0.11", "m2": "10.89.0.12", "m3": "10.89.0.13"}
+SECONDS_MAX: int = 300
+
+
+class Fault(enum.Enum):
+    KILLED = "killed"
+    FROZEN = "frozen"
+    CUT_OFF = "cut off"
+
+
+def wait(condition: str, holds: Callable[[], object]) -> None:
+    deadline, problem = time.monotonic() + SECONDS_MAX, ""
+    while time.monotonic() < deadline:
+        try:
+            if holds():
+                return
+        except subprocess.CalledProcessError as error:
+            problem = error.stderr
+        time.sleep(0.5)
+    raise SystemExit(f"waited in vain until {condition}: {problem}")
+
+
+class Plane:
+    """Tern's masters behind their gateway, which is the balancer that every worker has for its pods."""
+
+    name: str = "Tern"
+
+    def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
+        self.folder, self.tern, self.upstream = folder, tern, upstream
+        self.prefix: str = "tern-" + hashlib.sha256(bytes(folder)).hexdigest()[:6]
+        self.config: str = ".tern/kubeconfig"
+
+    def run(self, *words: object, text: str = "") -> str:
+        return subprocess.run(
+            list(map(str, words)), cwd=self.folder, input=text, capture_output=True, text=True, check=True,
+            timeout=SECONDS_MAX).stdout
+
+    def inside(self, host: str) -> list[str]:
+        return ["nsenter", f"--net=/run/netns/{self.prefix}-{host}"]
+
+    def balanced(self) -> list[str]:
+        return [f"{self.upstream}/kubectl", f"--kubeconfig={self.config}", "--cache-dir=cache"]
+
+    def direct(self, host: str) -> list[str]:
+        return [*self.inside("sw"), *Plane.balanced(self), f"--server=https://{ADDRESSES[host]}:6443"]
+
+    def processes(self, host: str) -> list[int]:
+        return list(map(int, self.run("ip", "netns", "pids", f"{self.prefix}-{host}").split()))
+
+    def start(self) -> None:
+        self.run(self.tern, "up", "--workers", 0)
+
+    def revive(self, host: str) -> None:
+        self.run(self.tern, "start", host)
+
+    def end(self) -> None:
+        for host in ADDRESSES:
+            if Path(f"/run/netns/{self.prefix}-{host}").exists():
+                self.send(self.processes(host), signal.SIGKILL)
+        self.run(self.tern, "down", "--remove")
+
+    def leader(self) -> str:
+        return self.run(self.tern, "leader").strip()
+
+    def settle(self) -> None:
+        wait("all are ready", lambda: all(self.run(*self.direct(host), "get", "--raw=/readyz") for host in ADDRESSES))
+        # The balancer needs two good probes.
+        time.sleep(1)
+
+    @staticmethod
+    def send(processes: list[int], number: signal.Signals) -> None:
+        for process in processes:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process, number)
+
+    def strike(self, fault: Fault, host: str) -> None:
+        if fault is not Fault.CUT_OFF:
+            self.send(self.processes(host), signal.SIGKILL if fault is Fault.KILLED else signal.SIGSTOP)
+            return
+        others = ", ".join(address for name, address in ADDRESSES.items() if name != host)
+        chains = "".join(
+            f"chain {hook} {{ type filter hook {hook} priority 0; ip {end} {{ {others} }} drop; }}\n"
+            for hook, end in [("input", "saddr"), ("output", "daddr")])
+        self.run(*self.inside(host), "nft", "-f", "-", text=f"table ip cut {{\n{chains}}}\n")
+
+    def heal(self, fault: Fault, host: str) -> None:
+        if fault is Fault.CUT_OFF:
+            self.run(*self.inside(host), "nft", "delete table ip cut")
+        elif fault is Fault.FROZEN:
+            self.send(self.processes(host), signal.SIGCONT)
+        else:
+            self.revive(host)
+
+
+class Kubernetes(Plane):
+    """As kubeadm arranges it, each machine's components use its own API server and etcd. haproxy is in front."""
+
+    name: str = "Kubernetes"
+
+    def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
+        super().__init__(folder, tern, upstream)
+        self.config = "config"
+        self.running: dict[tuple[str, str], subprocess.Popen[bytes]] = {}
+
+    def balanced(self) -> list[str]:
+        return [*self.inside("sw"), *super().balanced()]
+
+    def keep_running(self, host: str, program: str, *flags: str) -> None:
+        if (host, program) in self.running and self.running[host, program].poll() is None:
+            return
+        # A leader's name in its Lease begins with the machine's.
+        named = ["unshare", "--uts", "sh", "-c", 'hostname "$0"; exec "$@"', host]
+        with open(self.folder / f"{host}-{program}.log", "ab") as log:
+            self.running[host, program] = subprocess.Popen(
+                [*self.inside(host), *named, program, *flags], cwd=self.folder, stdout=log, stderr=log,
+                env={"PATH": f"{self.upstream}:{os.environ['PATH']}"})
+
+    def start(self) -> None:
+        super().start()
+        for host in ADDRESSES:
+            self.send(self.processes(host), signal.SIGKILL)
+        names = ",".join(f"IP:{address}" for address in ["127.0.0.1", *ADDRESSES.values()])
+        self.run(
+            "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-addext",
+            f"subjectAltName={names}", "-keyout", "key.pem", "-out", "ca.pem")
+        (self.folder / "tokens.csv").write_text("bench,admin,admin,system:masters\n")
+        server = {"server": "https://127.0.0.1:6443", "certificate-authority": "ca.pem"}
+        (self.folder / "config").write_text(json.dumps({
+            "current-context": "a", "clusters": [{"name": "a", "cluster": server}],
+            "users": [{"name": "a", "user": {"token": "bench"}}],
+            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}]}))
+        (self.folder / "haproxy.cfg").write_text(
+            "global\n maxconn 1000\nlisten api\n bind 127.0.0.1:6443\n mode tcp\n balance roundrobin\n"
+            " option redispatch 1\n timeout connect 5s\n option httpchk GET /readyz\n"
+            + "".join(f" server {host} {ip}:6443 check check-ssl verify none\n" for host, ip in ADDRESSES.items()))
+        self.keep_running("sw", "haproxy", "-db", "-f", "haproxy.cfg")
+
+    def revive(self, host: str) -> None:
+        client, peer = f"http://{ADDRESSES[host]}:2379", f"http://{ADDRESSES[host]}:2380"
+        members = ",".join(f"{name}=http://{address}:2380" for name, address in ADDRESSES.items())
+        self.keep_running(
+            host, "etcd", f"--name={host}", f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
+            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}")
+        self.keep_running(
+            host, "kube-apiserver", f"--advertise-address={ADDRESSES[host]}", f"--etcd-servers={client}",
+            "--tls-cert-file=ca.pem", "--tls-private-key-file=key.pem", "--token-auth-file=tokens.csv",
+            "--authorization-mode=Node,RBAC", "--service-account-issuer=https://bench",
+            "--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem",
+            "--service-cluster-ip-range=10.96.0.0/16")
+        for program in ["kube-controller-manager", "kube-scheduler"]:
+            self.keep_running(host, program, "--kubeconfig=config", "--secure-port=0")
+
+    def settle(self) -> None:
+        # A component that has lost its Lease exits a little later, and a kubelet would start it again.
+        for _ in range(2):
+            for host in ADDRESSES:
+                self.revive(host)
+            super().settle()
+            time.sleep(4)
+
+    def leader(self) -> str:
+        """The machine of the acting controller manager, which also gets etcd's leadership."""
+        lease = ["--namespace=kube-system", "lease", "kube-controller-manager", "-ojsonpath={.spec.holderIdentity}"]
+        host = self.run(*self.balanced(), "get", *lease).split("_")[0]
+        etcdctl = [*self.inside("sw"), f"{self.upstream}/etcdctl"]
+        endpoints = "--endpoints=" + ",".join(f"{address}:2379" for address in ADDRESSES.values())
+        members = json.loads(self.run(*etcdctl, endpoints, "member", "list", "-wjson"))["members"]
+        member = next(each["ID"] for each in members if each["name"] == host)
+        self.run(*etcdctl, endpoints, "move-leader", f"{member:x}")
+        return host
+
+    def end(self) -> None:
+        for process in self.running.values():
+            process.kill()
+            process.wait()
+        super().end()
