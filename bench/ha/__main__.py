@@ -24,7 +24,6 @@ RESULTS: Path = Path(__file__).resolve().parents[1] / "results"
 CLIENTS: int = 6
 # Longer than the 45 s in which client-go gives up a silent connection.
 LIMIT_SECONDS: int = 50
-IDLE_SECONDS: int = 30
 WEB: str = "/apis/apps/v1/namespaces/default/deployments/web"
 BOUND: str = "/api/v1/namespaces/default/pods?fieldSelector=spec.nodeName%3Dnode"
 
@@ -91,29 +90,6 @@ def trial(plane: Plane, fault: Fault) -> list[Row]:
     return rows
 
 
-def idle(plane: Plane) -> str:
-    fields = {f"field{each}": {"type": "string", "description": "word " * 20} for each in range(50)}
-    schema = {"openAPIV3Schema": {"type": "object", "properties": fields}}
-    create(plane, [{
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"k{each}s.example.com"},
-        "spec": {
-            "group": "example.com", "scope": "Namespaced", "names": {"plural": f"k{each}s", "kind": f"K{each}"},
-            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}} for each in range(100)])
-    scale(plane, 200)
-    time.sleep(2 * IDLE_SECONDS)
-    folders = [Path(f"/proc/{process}") for host in ADDRESSES for process in plane.processes(host)]
-
-    def ticks() -> int:
-        return sum(int(part) for each in folders for part in (each / "stat").read_text().split(")")[-1].split()[11:13])
-
-    before = ticks()
-    time.sleep(IDLE_SECONDS)
-    share = (ticks() - before) / os.sysconf("SC_CLK_TCK") / IDLE_SECONDS
-    memory = sum(int((each / "status").read_text().split("RssAnon:")[1].split()[0]) for each in folders) >> 10
-    return f"{plane.name}, idle with 100 CRDs and 200 pods: {1000 * share:.0f} ms of CPU a second, {memory} MiB"
-
-
 @contextlib.contextmanager
 def started(kind: type[Plane], options: argparse.Namespace) -> Iterator[Plane]:
     with tempfile.TemporaryDirectory(prefix="tern-ha-") as folder:
@@ -145,7 +121,6 @@ def main() -> None:
     for kind in filter(counts.get, counts):
         with started(kind, options) as plane:
             rows += [row for _ in range(counts[kind]) for fault in Fault for row in trial(plane, fault)]
-            print(idle(plane), flush=True)
     print(report.table(rows, LIMIT_SECONDS))
     if all(counts.values()):
         (RESULTS / "ha.tsv").write_text("".join("\t".join(map(str, row)) + "\n" for row in [Row._fields, *rows]))
