@@ -1,4 +1,4 @@
-// What a balancer's probe concludes from the terms of several masters.
+// A balancer's probe compares the terms of several masters.
 import NIOCore
 import NetBalancer
 import Synchronization

@@ -71,7 +71,7 @@ package struct AdoptionRecord: Hashable, Sendable, Codable {
         return parts.count > 1 && parts[0] == "v1" ? Int(parts[1]) : nil
     }
 
-    /// What the kube-apiserver of this manifest would keep. One of an unknown version counts as old.
+    /// Returns the kinds and fields that this kube-apiserver keeps. An unknown version counts as the oldest.
     package func kept(by server: StaticPod) -> KnownKinds {
         let versions: [String] = [version ?? ""] + server.image.split(byte: ":").map(String.init)
         let minor: Int = versions.compactMap(Self.minor).first ?? 0

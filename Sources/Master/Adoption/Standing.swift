@@ -2,7 +2,7 @@
 // acknowledged write, by the rule of Raft's elections, so no master has to run. No I/O.
 import API
 
-/// What a machine says about its master, which stays stopped for as long as another machine may rely on that.
+/// A machine reports this about its stopped master. The master stays stopped while others may rely on the report.
 package enum Standing: Hashable, Sendable {
     /// The last entry of its log.
     case log(term: UInt64, index: UInt64)
