@@ -50,7 +50,6 @@ struct InstallTests {
         #expect(mode == "600\n")
         // Any two of the three go on.
         cluster.stop(3, "KILL")
-        #expect(Shell.succeeds("true"))
         #expect(cluster.run("kubectl create namespace shop").contains("created"))
         cluster.start(3)
     }
@@ -72,8 +71,14 @@ struct InstallTests {
         let revision = cluster.run("kubectl -n shop get deployment web -o jsonpath={.metadata.resourceVersion}")
         #expect(cluster.run("kubectl delete namespace shop --timeout=60s").contains("deleted"))
         let words = "undelete namespace/shop --revision \(revision) @"
-        let plan = cluster.tern(1, words + " --dry-run")
-        #expect(plan.contains("would create  deployments.apps/shop/web"), "\(plan)")
+        // The order of the members depends on their random IDs, so each of the others is dead once.
+        for dead in [2, 3] {
+            cluster.stop(dead, "KILL")
+            #expect(Shell.succeeds(cluster.inside("kubectl label namespace default dead=\(dead) --overwrite")))
+            let plan = cluster.tern(1, words + " --dry-run")
+            #expect(plan.contains("would create  deployments.apps/shop/web"), "\(plan)")
+            cluster.start(dead)
+        }
         #expect(cluster.run("kubectl get namespace shop").contains("not found"))
         let done = cluster.tern(1, words)
         #expect(done.contains("created  configmaps/shop/settings"), "\(done)")

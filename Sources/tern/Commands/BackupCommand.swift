@@ -45,7 +45,7 @@ struct BackupCommand: AsyncParsableCommand {
         guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
 
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
-        let development: String? = layout.map { "https://\($0.masters[0].address.bracketed):\($0.etcdPort)" }
+        let development: String? = try await layout?.storeURL()
         let member = EndpointArguments(
             master: endpoint ?? development ?? "https://\(address.bracketed):\(InstalledMaster.storePort(settings))",
             identity: identity)

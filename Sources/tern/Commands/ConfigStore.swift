@@ -17,12 +17,7 @@ struct ConfigStore {
 
     /// Uses the store of the master that answers on this connection.
     init(_ connection: ClusterAccess.Connection, identity: String) async throws {
-        let name: String = try await connection.fetchJSON("/tern/status", "its name")[text: "name"]
-        guard let host = try await connection.members().first(where: { $0.name == name })?.host else {
-            throw CommandFailure("the master \(name) is no member")
-        }
-        let port: String = try await connection.settings().storePort
-        store = try OffsiteMaster.parse(["--endpoint", "https://\(host.bracketed):\(port)", "--pki-dir", identity])
+        store = try OffsiteMaster.parse(["--endpoint", try await connection.storeURL(), "--pki-dir", identity])
         client = connection.client
     }
 

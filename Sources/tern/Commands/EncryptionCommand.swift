@@ -50,7 +50,7 @@ struct EncryptionCommand: ParsableCommand {
 
         /// The client address of a master's store. For the development cluster the program starts again inside that
         /// cluster's network.
-        private func storeAddress() throws -> String {
+        private func storeAddress() async throws -> String {
             if let endpoint { return endpoint }
             let master = try machine.settings(.master)
             guard pkiDir == nil, master == nil, let layout = try Layout.current(unlessInstalled: .master) else {
@@ -58,15 +58,12 @@ struct EncryptionCommand: ParsableCommand {
                 return "https://\(address.bracketed):\(InstalledMaster.storePort(master))"
             }
             try layout.enterNetwork()
-            guard let host = layout.masters.first(where: { HostProcess(layout: layout, host: $0).pid != nil }) else {
-                throw CommandFailure("no master runs: 'tern heal' starts them")
-            }
-            return "https://\(host.address.bracketed):\(layout.etcdPort)"
+            return try await layout.storeURL()
         }
 
         /// Takes a snapshot of a running master's store, and returns its contents with the values still encrypted.
         func snapshot() async throws -> SnapshotContents {
-            let member = EndpointArguments(master: try storeAddress(), identity: try identityDirectory())
+            let member = EndpointArguments(master: try await storeAddress(), identity: try identityDirectory())
             var template = Array("/tmp/tern-encryption-XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
             let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)

@@ -164,6 +164,14 @@ extension Layout {
     func connectToMasters() throws -> ClusterAccess.Connection {
         try ClusterAccess(identity: pki, servers: masters.map { "\($0.address.bracketed):\(apiPort)" }).open()
     }
+
+    /// The client URL of the store of a master that answers.
+    func storeURL() async throws -> String {
+        let connection: ClusterAccess.Connection = try connectToMasters()
+        let url: String = try await connection.storeURL()
+        await connection.client.shutdown()
+        return url
+    }
 }
 
 struct StatusCommand: AsyncParsableCommand {

@@ -42,7 +42,8 @@ struct UndeleteCommand: AsyncParsableCommand {
     @Option(help: "The cluster's identity directory. [default: this master's, or the development cluster's]")
     var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?
-    @Option(help: "The client URL of a master's store. [default: the first master's]") var endpoint: String?
+    @Option(help: "The client URL of a master's store. [default: that of a master that answers]")
+    var endpoint: String?
     @OptionGroup var machine: MachineServices
 
     func validate() throws {
@@ -115,11 +116,8 @@ struct UndeleteCommand: AsyncParsableCommand {
                 keyFiles.append("\(folder)/pki/\(SealedIdentity.keyFile)")
             }
         } else if from == nil {
-            let host = try await connection.members().first?.host ?? "127.0.0.1"
-            let port = try await connection.settings().storePort
-            let member = EndpointArguments(
-                master: endpoint ?? "https://\(host.bracketed):\(port)", identity: identity)
-            try await member.saveSnapshot(to: file)
+            let store: String = if let endpoint { endpoint } else { try await connection.storeURL() }
+            try await EndpointArguments(master: store, identity: identity).saveSnapshot(to: file)
         }
         let contents = try SnapshotContents(path: file, target: try target())
         return Self.objects(contents, selection, schema, try SnapshotKeys(keyFiles))

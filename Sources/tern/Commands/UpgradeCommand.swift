@@ -137,19 +137,10 @@ struct UpgradeCommand: ParsableCommand {
             let layout = try Layout.current()
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
-            let firstMaster = layout.masters[0]
-            // A host's writes outside the cluster's directory stay in its overlay file system. So for another backup
-            // folder, the command enters only the host's network namespace.
-            let enterCommand =
-                backups == nil
-                ? "tern host \(firstMaster.name)"
-                : "nsenter --net=\(layout.namespacePath(layout.namespace(firstMaster)))"
             return Cluster(
                 home: .developmentCluster, identity: layout.pki, connection: try layout.connectToMasters(),
                 backups: folder,
-                backupCommand: (layout.isOnLoopback ? "" : "\(enterCommand) -- ")
-                    + "\(executablePath()) backup \(folder) --data-dir \(layout.root) "
-                    + "--endpoint https://\(firstMaster.address.bracketed):\(layout.etcdPort)")
+                backupCommand: "\(executablePath()) backup \(folder)")
         }
 
         /// Throws if the cluster's CA has expired, because no request can succeed then.

@@ -10,6 +10,7 @@ import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import Objects
 import Operations
 import Worker
 
@@ -62,6 +63,15 @@ extension ClusterAccess.Connection {
     func members() async throws -> [StoreMember] {
         let status = try await fetchJSON("/tern/status", "the cluster's members")
         return (status["members"]?.elements ?? []).compactMap { StoreMember($0) }
+    }
+
+    /// The client URL of the store of the master that answers on this connection. Any other master may be dead.
+    func storeURL() async throws -> String {
+        let name: String = try await fetchJSON("/tern/status", "its name")[text: "name"]
+        guard let host = try await members().first(where: { $0.name == name })?.host else {
+            throw CommandFailure("the master \(name) is no member")
+        }
+        return "https://\(host.bracketed):\(try await settings().storePort)"
     }
 
     /// Collects each master's metrics, readiness and version, skipping the master named `excludedName`. `identity`
