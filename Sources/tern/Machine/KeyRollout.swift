@@ -15,6 +15,8 @@ import Worker
 
 struct KeyRollout {
     private static let restartTimeoutSeconds = 120
+    /// How long a master may be away that an interrupted command has left restarting.
+    private static let absenceMax: Duration = .seconds(20)
     /// The identity directory.
     let directory: String
     /// A client for the cluster's API.
@@ -123,27 +125,52 @@ struct KeyRollout {
     /// one.
     /// `plan` names the key, and the fingerprints that must sign and be trusted.
     func updateMasters(_ plan: KeyPlan) async throws {
+        for master in try await patiently({ try await outdatedMasters(plan) }) { try await restart(master, plan) }
+    }
+
+    private struct AbsentMaster: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// Repeats a step that fails because a master is away.
+    private func patiently<Value>(_ step: () async throws -> Value) async throws -> Value {
+        let deadline: ContinuousClock.Instant = .now + Self.absenceMax
+        while true {
+            do { return try await step() } catch {
+                let isAway: Bool = error is AbsentMaster || ((error as? StatusError)?.code ?? 0) >= 500
+                guard isAway, .now < deadline else { throw error }
+            }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    private func outdatedMasters(_ plan: KeyPlan) async throws -> [MasterEndpoint] {
+        guard try await connection.waitUntilReady(seconds: 0) else {
+            throw AbsentMaster(description: "the master at \(connection.servers) is not ready: see 'tern doctor'")
+        }
         let endpoints = try await masters()
         // Checks all masters first, so that none is restarted while another one is down.
         var outdated: [MasterEndpoint] = []
         for master in endpoints {
             let state: (keys: [ClusterKey: KeyFacts], isReady: Bool)
             do { state = try await keys(of: master) } catch let error as StatusError {
-                throw CommandFailure(
-                    "\(master.name) does not answer: \(error.message). Start it, or remove it for good")
+                throw AbsentMaster(
+                    description: "\(master.name) does not answer: \(error.message). Start it, or remove it for good")
             }
-            guard state.isReady else { throw CommandFailure("\(master.name) is not ready: see its log") }
+            guard state.isReady else { throw AbsentMaster(description: "\(master.name) is not ready: see its log") }
             let isUpToDate = state.keys[plan.key].map(plan.isUsed) == true
             if !isUpToDate { outdated.append(master) }
         }
-        for master in outdated { try await restart(master, plan) }
+        return outdated
     }
 
     /// Sends the key files to one master, and waits until it has restarted with them and is ready.
     private func restart(_ master: MasterEndpoint, _ plan: KeyPlan) async throws {
         let files = JSON(try KeyFiles(directory: directory).contents)
-        let response = try await withClient(master) {
-            try await $0.raw("POST", KeyService.path, body: ByteBuffer(bytes: files.serialized()))
+        let response = try await patiently {
+            try await withClient(master) {
+                try await $0.raw("POST", KeyService.path, body: ByteBuffer(bytes: files.serialized()))
+            }
         }
         let json = try JSON.parse(Array(response.body.readableBytesView))
         guard response.status == 200 else {
@@ -167,7 +194,9 @@ struct KeyRollout {
     // MARK: - Nodes
 
     func requireFollowers(of key: ClusterKey) async throws {
-        let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        let nodes: [JSON] = try await patiently {
+            try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        }
         if let obstacle = KeyPlan.obstacle(to: key, among: nodes) { throw CommandFailure(obstacle) }
     }
 
