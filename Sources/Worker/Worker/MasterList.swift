@@ -12,6 +12,10 @@ package struct MasterList: Sendable {
     /// The path at which a master serves the cluster's settings, including the addresses of all masters.
     static let settingsPath = "/tern/settings"
     static let refreshInterval: Duration = .seconds(20)
+    /// Masters change in bursts, as in a recovery. A worker that misses one may know no living master afterwards.
+    private static let eagerInterval: Duration = .seconds(2)
+    /// The worker asks at `eagerInterval` for so long after a master has come, gone or returned.
+    private static let eagerTime: Duration = .seconds(30)
     static let mastersMax = 64
     /// The masters from the worker's flags.
     let configured: [Backend]
@@ -35,17 +39,24 @@ package struct MasterList: Sendable {
     /// Refreshes the list periodically until the task is cancelled.
     func run() async {
         var lastError = ""
+        var answering: [Backend] = answeringMasters
+        var (due, eagerUntil): (ContinuousClock.Instant, ContinuousClock.Instant) = (.now, .now)
         while !Task.isCancelled {
-            do {
-                try await refresh()
-                lastError = ""
-            } catch {
-                if lastError != "\(error)" { logger.info("cannot fetch the masters' addresses: \(error)") }
-                lastError = "\(error)"
+            if answering != answeringMasters { (answering, eagerUntil) = (answeringMasters, .now + Self.eagerTime) }
+            if .now >= due || .now < eagerUntil {
+                do {
+                    try await refresh()
+                    (lastError, due) = ("", .now + Self.refreshInterval)
+                } catch {
+                    if lastError != "\(error)" { logger.info("cannot fetch the masters' addresses: \(error)") }
+                    lastError = "\(error)"
+                }
             }
-            do { try await Task.sleep(for: Self.refreshInterval) } catch { return }
+            do { try await Task.sleep(for: Self.eagerInterval) } catch { return }
         }
     }
+
+    private var answeringMasters: [Backend] { balancer.backends.filter { $0.state != .failed }.map(\.backend) }
 
     private func refresh() async throws {
         let response = try await client.raw("GET", Self.settingsPath)

@@ -55,6 +55,8 @@ def application_runs(cluster: Cluster) -> None:
     nodes, pods = api.named("/api/v1/nodes"), api.named(f"{CORE}/pods")
     ready = sorted(name for name, node in nodes.items() if is_ready(node) and not node["spec"].get("unschedulable"))
     require(ready == sorted(WORKERS), Law.SERVICE, f"only the nodes {ready} take pods")
+    silent = [name for name, node in nodes.items() if "tern.local/unreported" in node["metadata"]["labels"]]
+    require(not silent, Law.SERVICE, f"{silent} have not reported since the restore")
     pods = {name: pod for name, pod in pods.items() if pod["status"]["phase"] not in ("Failed", "Succeeded")}
     waiting = [name for name, pod in pods.items() if not is_ready(pod) or "deletionTimestamp" in pod["metadata"]]
     require(len(pods) == REPLICAS + 1 and not waiting, Law.SERVICE, f"of {list(pods)}, {waiting} are not ready")
@@ -83,15 +85,15 @@ def setting_holds(cluster: Cluster) -> None:
 
 def follow_verdict(cluster: Cluster, tried: set[str]) -> None:
     """Types the commands that doctor prints, each once. Only a machine that was rolled back may be given up."""
-    by_address = {machine.address: machine for machine in cluster.machines.values()}
+    places = cluster.machines | {machine.address: machine for machine in cluster.machines.values()}
     earlier = set(tried)
     for name in NAMES:
         output = cluster[name].run("tern doctor --quiet -o json 2>/dev/null").output
         for finding in json.loads(output or "{}").get("findings", []):
             remedy = finding.get("remedy", "")
             print(f"    doctor on {name}: {finding['subject']}: {finding.get('trouble')} -> {remedy}", file=cluster.log)
-            place = re.match(r"on ([\d.]+): ", remedy)
-            machine = by_address.get(place[1]) if place else cluster[name]
+            place = re.match(r"on ([\w.]+): ", remedy)
+            machine = places.get(place[1]) if place else cluster[name]
             command = re.search(r"systemctl restart tern-\w+|tern init --advertise-address [\d.]+", remedy)
             if machine and command and (key := f"on {machine.name}: {command[0]}") not in tried:
                 tried.add(key)
