@@ -37,4 +37,26 @@ struct PodWiresTests {
             #expect(try !wires.repair())
         }
     }
+
+    @Test func `a pod whose device is deleted is named while its sandbox exists`() throws {
+        let folder = String(try Self.run("mktemp -d").dropLast())
+        defer { #expect(throws: Never.self) { try Files.removeTree(folder) } }
+        let arguments = #""cniArgs": [["K8S_POD_NAMESPACE", "shop"], ["K8S_POD_NAME", "web"]], "result""#
+        let result = Self.result.replacing(#""result""#, with: arguments)
+            .replacing(#""eth0""#, with: #""eth0", "sandbox": "\#(folder)/sandbox""#)
+        try Files.write(result, to: "\(folder)/tern-1-eth0")
+        try Files.write("", to: "\(folder)/sandbox")
+        try TestNode(pods: []).inside {
+            try Self.run("ip link add vethpod type veth peer name inner; ip link set inner up")
+            let wires = try PodWires(results: folder)
+            let steps: [(String, [String])] = [
+                ("true", []), ("ip link delete vethpod", ["-n shop web"]), ("rm \(folder)/sandbox", [])
+            ]
+            for (command, pods) in steps {
+                try Self.run(command)
+                for _ in 1...3 { _ = try wires.repair() }
+                #expect(wires.severedPods.sorted() == pods, "\(command)")
+            }
+        }
+    }
 }

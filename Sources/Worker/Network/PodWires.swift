@@ -9,6 +9,10 @@ package final class PodWires {
         var device: String
         var address: IPAddress
         var gateway: IPAddress
+        /// As kubectl takes it: `-n NAMESPACE NAME`.
+        var pod: String
+        /// The file of the pod's network namespace. A result outlives a reboot, and this file does not.
+        var sandbox: String
     }
 
     private static let resultBytesMax: Int = 1 << 20
@@ -19,6 +23,9 @@ package final class PodWires {
     /// The devices at the last comparison; nil if that has failed.
     private var devices: Set<UInt32>?
     private var calls: Int = 0
+    /// The pods whose device was gone at the last comparison, as `-n NAMESPACE NAME`. Only a new sandbox gets another
+    /// device, which would end the containers.
+    package private(set) var severedPods: Set<String> = []
 
     package init(results: String = "/var/lib/cni/results") throws(NetlinkError) {
         self.results = results
@@ -40,8 +47,12 @@ package final class PodWires {
         }
         let addresses = Dictionary(grouping: try links.interfaceAddresses(), by: \.device)
         var (found, wasDamaged): (Set<UInt32>, Bool) = ([], false)
+        severedPods = []
         for wire in wires.values.joined() {
-            guard let index = links.index(of: wire.device) else { continue }
+            guard let index = links.index(of: wire.device) else {
+                if routed[wire.address] == nil, Files.exists(wire.sandbox) { severedPods.insert(wire.pod) }
+                continue
+            }
             found.insert(index)
             let hasGateway: Bool = addresses[index]?.contains { $0.address == wire.gateway } == true
             do throws(NetlinkError) {
@@ -68,11 +79,14 @@ package final class PodWires {
         guard saved["networkName"] == "tern", let device = saved["result", "interfaces"]?[0]?["name"]?.string,
             device.hasPrefix("veth")
         else { return [] }
+        func argument(_ key: JSON) -> String { saved["cniArgs"]?.elements.first { $0[0] == key }?[1]?.string ?? "" }
+        let pod: String = "-n \(argument("K8S_POD_NAMESPACE")) \(argument("K8S_POD_NAME"))"
+        let sandbox: String = saved["result", "interfaces"]?[1]?["sandbox"]?.string ?? ""
         return (saved["result", "ips"]?.elements ?? []).compactMap { entry -> Wire? in
             guard let text = entry["address"]?.string, let address = IPAddress(String(text.prefix { $0 != "/" })),
                 let gateway = IPAddress(entry["gateway"]?.string ?? "")
             else { return nil }
-            return Wire(device: device, address: address, gateway: gateway)
+            return Wire(device: device, address: address, gateway: gateway, pod: pod, sandbox: sandbox)
         }
     }
 }

@@ -38,6 +38,10 @@ final class SetupCheck {
                 parts.board.repaired(difference.part)
             }
         }
+        // One at a time, so that the condition's message stays short.
+        if let pod = podWires?.severedPods.min() {
+            problems["a pod's interface (kubectl delete pod \(pod))"] = "another program has deleted it"
+        }
         for (table, failure) in parts.tables.failures { problems[table.part] = failure }
         problems["the rules for Services"] = parts.services.failure
         problems[NetworkAgent.routesPart] = parts.network.failure
