@@ -47,4 +47,20 @@ struct TermProbeTests {
         #expect(await round(probe) == .cutOff)
         #expect(masters.told.withLock { $0 } == [6])
     }
+
+    @Test(arguments: [(5, BackendHealth.healthy), (6, .replaced)])
+    func `a silent master is given up early only after an election`(term: Int, health: BackendHealth) async {
+        let masters = Masters()
+        let (compared, signal) = AsyncStream<Void>.makeStream()
+        let probe = TermProbe { backend, _, _ in
+            let terms = masters.terms.withLock { $0 }
+            if terms[1] != nil { return (.healthy, 5) }
+            // The first master answers only once the other has said that no election was held.
+            if backend.port == 1 { for await _ in compared {} } else if term == 5 { signal.finish() }
+            return (.healthy, UInt64(term))
+        }
+        #expect(await round(probe) == .healthy)
+        masters.terms.withLock { $0[1] = nil }
+        #expect(await probe.check(Backend(host: "m", port: 1), within: .milliseconds(20)) == health)
+    }
 }

@@ -32,11 +32,25 @@ package final class TermProbe: Sendable {
         let last: UInt64? = others.removeValue(forKey: backend)
         // The balancer must already avoid a master that is to dismiss its clients, or they would come back.
         let elsewhere: UInt64? = last == LeaderHeader.noTerm ? others.values.max() : nil
-        let answer: MasterProbe.Answer = await ask(backend, elsewhere == LeaderHeader.noTerm ? nil : elsewhere, timeout)
+        let isReplaced: @Sendable () async -> Bool = { [others] in
+            guard let last, last != LeaderHeader.noTerm else { return false }
+            return await self.haveElected(Array(others.keys), after: last, within: timeout)
+        }
+        let answer: MasterProbe.Answer = await withTaskGroup(of: MasterProbe.Answer?.self) { group in
+            group.addTask { await self.ask(backend, elsewhere == LeaderHeader.noTerm ? nil : elsewhere, timeout) }
+            group.addTask {
+                // An election is usually over by then.
+                do { try await Task.sleep(for: .nanoseconds(timeout.nanoseconds / 2)) } catch { return nil }
+                return await isReplaced() ? (.replaced, nil) : nil
+            }
+            defer { group.cancelAll() }
+            for await case let first? in group { return first }
+            return (.failed, nil)
+        }
         terms.withLock { $0[backend] = answer.term.map { (term: $0, time: .now()) } }
         if answer.term == LeaderHeader.noTerm { return .cutOff }
-        guard answer.health == .failed, let last, last != LeaderHeader.noTerm else { return answer.health }
-        return await haveElected(Array(others.keys), after: last, within: timeout) ? .replaced : .failed
+        guard answer.health == .failed else { return answer.health }
+        return await isReplaced() ? .replaced : .failed
     }
 
     private func haveElected(_ masters: [Backend], after term: UInt64, within timeout: TimeAmount) async -> Bool {
