@@ -99,7 +99,7 @@ final class Requests: Workload {
         let script = """
             n=0
             while :; do
-              n=$((n+1)); e=$(wget -q -T 3 -O - http://web/ 2>&1 >/dev/null) || echo bad $e
+              n=$((n+1)); e=$(wget -q -T 3 -O - http://web/ 2>&1 >/dev/null) || echo bad status $? $e
               [ $((n % \(Self.requestsPerLine))) = 0 ] && echo ok
               sleep 0.03
             done
