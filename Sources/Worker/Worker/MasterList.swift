@@ -12,10 +12,11 @@ package struct MasterList: Sendable {
     /// The path at which a master serves the cluster's settings, including the addresses of all masters.
     static let settingsPath = "/tern/settings"
     static let refreshInterval: Duration = .seconds(20)
-    /// Masters change in bursts, as in a recovery. A worker that misses one may know no living master afterwards.
-    private static let eagerInterval: Duration = .seconds(2)
-    /// The worker asks at `eagerInterval` for so long after a master has come, gone or returned.
-    private static let eagerTime: Duration = .seconds(30)
+    /// The pause after a failure, and for `eagerTime` after a change of the masters. A worker that misses a new master
+    /// knows no living one when the old ones die.
+    private static let eagerInterval: Duration = .seconds(1)
+    /// The master that answers may hear of a change a little later than the worker.
+    private static let eagerTime: Duration = .seconds(3)
     static let mastersMax = 64
     /// The masters from the worker's flags.
     let configured: [Backend]
@@ -25,6 +26,8 @@ package struct MasterList: Sendable {
     /// The worker's local load balancer for the API, whose backends are the masters.
     let balancer: Balancer
     let logger: Logger
+    /// When the endpoints of the Service `kubernetes` have changed last.
+    let changedAt: @Sendable () -> ContinuousClock.Instant
     /// Called with all the settings that a master returned.
     var onSettings: @Sendable (JSON) async -> Void = { _ in }
 
@@ -39,14 +42,12 @@ package struct MasterList: Sendable {
     /// Refreshes the list periodically until the task is cancelled.
     func run() async {
         var lastError = ""
-        var answering: [Backend] = answeringMasters
-        var (due, eagerUntil): (ContinuousClock.Instant, ContinuousClock.Instant) = (.now, .now)
+        var refreshedAt: ContinuousClock.Instant = .now - Self.refreshInterval
         while !Task.isCancelled {
-            if answering != answeringMasters { (answering, eagerUntil) = (answeringMasters, .now + Self.eagerTime) }
-            if .now >= due || .now < eagerUntil {
+            if refreshedAt + Self.refreshInterval <= .now || refreshedAt < changedAt() + Self.eagerTime {
                 do {
                     try await refresh()
-                    (lastError, due) = ("", .now + Self.refreshInterval)
+                    (lastError, refreshedAt) = ("", .now)
                 } catch {
                     if lastError != "\(error)" { logger.info("cannot fetch the masters' addresses: \(error)") }
                     lastError = "\(error)"
@@ -55,8 +56,6 @@ package struct MasterList: Sendable {
             do { try await Task.sleep(for: Self.eagerInterval) } catch { return }
         }
     }
-
-    private var answeringMasters: [Backend] { balancer.backends.filter { $0.state != .failed }.map(\.backend) }
 
     private func refresh() async throws {
         let response = try await client.raw("GET", Self.settingsPath)

@@ -64,12 +64,13 @@ struct WatchedNode: Equatable {
 }
 
 final class ServiceAgent: Sendable {
-    /// What the trials and the check of the setup need to know.
+    /// What other parts of the worker need to know.
     private struct Progress {
         var hasSynced = false
         var hasUnverifiedRules = false
         var failure: String?
         var trialPod: IPAddress?
+        var mastersChangedAt: ContinuousClock.Instant = .now
     }
 
     static let batchInterval: Duration = .milliseconds(20)
@@ -119,6 +120,12 @@ final class ServiceAgent: Sendable {
         (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         services.onChange { [weak self] in self?.serviceChanged($0) }
         slices.onChange { [weak self] in self?.sliceChanged($0) }
+        slices.onChange { [weak self] change in
+            switch change {
+            case .added(_, let slice), .updated(_, _, let slice), .deleted(_, let slice):
+                if slice.key == "default/kubernetes" { self?.progress.withLock { $0.mastersChangedAt = .now } }
+            }
+        }
         node.onChange { [weak self] in self?.nodeChanged($0) }
     }
 
@@ -139,6 +146,7 @@ final class ServiceAgent: Sendable {
     var hasUnverifiedRules: Bool { progress.withLock { $0.hasUnverifiedRules } }
     /// Why the kernel has refused the last update.
     var failure: String? { progress.withLock { $0.failure } }
+    var mastersChangedAt: ContinuousClock.Instant { progress.withLock { $0.mastersChangedAt } }
     var hasTrialService: Bool { progress.withLock { $0.trialPod != nil } }
 
     /// Leads the Service at `address`, if there is one, to the trial pod.

@@ -206,8 +206,8 @@ package final class WorkerNode: Sendable {
             servingTLS: servingTLS, now: .now, logger: logger)
         return MasterList(
             configured: configuration.masters, file: configuration.mastersFile, client: client, balancer: balancer,
-            logger: logger
-        ) { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } }
+            logger: logger, changedAt: { [services] in services.mastersChangedAt },
+            onSettings: { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } })
     }
 
     private var nodeReturn: NodeReturn {
