@@ -179,6 +179,33 @@ import Testing
         await cluster.end()
     }
 
+    @Test func `a member catches up under a leader that was added while it was away`() async throws {
+        let cluster = Cluster(3, isSteady: true)
+        try await cluster.startAll()
+        let first = try await cluster.leader()
+        _ = try await #require(cluster[PeerID(3)]).propose(put("before", "v"))
+        await cluster.halt(PeerID(3))
+        let address = PeerAddress(id: PeerID(4), name: "m4", host: "127.0.0.1", port: FreePort.take())
+        var configuration = ReplicaConfiguration(
+            dataDirectory: cluster.directory + "/m4", id: address.id, name: "m4", clusterID: 7,
+            initialPeers: cluster.addresses + [address], listenHost: "127.0.0.1", listenPort: address.port, tls: nil)
+        configuration.joins = true
+        configuration.silence()
+        configuration.holdPatiently()
+        configuration.leadSteadily()
+        let joiner = try Replica(configuration)
+        try await joiner.start()
+        try await first.addMember(address)
+        await joiner.completeJoin(clientURLs: [])
+        try await first.transferLeadership(to: address.id)
+        _ = try await joiner.propose(put("after", "v"))
+        try await cluster.start(PeerID(3))
+        try await eventually("the returned member has both keys") { cluster[PeerID(3)]?.view().keyCount == 2 }
+        #expect(joiner.status.role == .leader)
+        await joiner.halt()
+        await cluster.end()
+    }
+
     @Test func `a member that returns does not undo changes to its own entry`() async throws {
         let cluster = Cluster(3, isSteady: true) { configuration in
             configuration.logTailEntries = 16

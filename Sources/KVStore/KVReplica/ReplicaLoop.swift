@@ -49,6 +49,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// The thread that executes long commands. It is created for the first one.
     var executor: WorkerThread?
     private var transport: PeerTransport?
+    private var reportedAddresses: ReportedAddresses = ReportedAddresses()
     private var ticker: Ticker?
     /// The callbacks of waiting proposals. A ticket identifies a request to the core, which returns it with the result.
     private(set) var outcomes: [Ticket: OutcomeHandler] = [:]
@@ -150,12 +151,18 @@ final class ReplicaLoop: @unchecked Sendable {
                 // Gives the core the current time, in case the loop was idle.
                 core.wake(at: now)
                 core.receive(message, from: peer)
+                // A witness applies nothing, and keeps the whole directory.
+                if case .directory(let index, let members) = message, !configuration.raft.isWitness {
+                    reportedAddresses.record(members, at: index, from: peer)
+                    updateLinks()
+                }
             },
             batchEnded: { [self] in processOutputs() },
             dropped: { [self] peer in core.unreachable(peer) },
             connected: { [self] peer in
                 counters.connectionsTotal += 1
                 core.connected(to: peer)
+                sendDirectory(to: peer)
                 processOutputs()
             },
             connectionLost: { [self] peer in lostConnection(to: peer) },
@@ -431,9 +438,22 @@ extension ReplicaLoop {
         for observe in observers { observe(actingRole) }
     }
 
+    /// See `ReportedAddresses`. The core informs a witness itself.
+    private func sendDirectory(to peer: PeerID) {
+        guard !configuration.raft.isWitness, peer != core.raft.configuration.witness, !core.isLoadingState else {
+            return
+        }
+        transport?.send(Envelope(to: peer, .directory(core.state.appliedIndex, core.members)))
+        transport?.flush()
+    }
+
+    private func updateLinks() {
+        transport?.update(reportedAddresses.completing(core.members, at: core.state.appliedIndex))
+    }
+
     private func refreshMembers() {
         hasNewMembers = true
-        transport?.update(core.members)
+        updateLinks()
         let raft = core.raft.configuration
         members = core.members.filter { raft.contains($0.id) }.map { member in
             ReplicaMember(
