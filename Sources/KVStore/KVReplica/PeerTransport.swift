@@ -137,6 +137,11 @@ final class PeerTransport: @unchecked Sendable {
         }
     }
 
+    /// Sends at once. This is for a message that each new connection gets anyway.
+    func sendIfConnected(_ envelope: Envelope) {
+        if !configuration.cut.isActive, let link = links[envelope.to], link.write(envelope.message) { link.flush() }
+    }
+
     /// The round trip to the nearest member; nil if none is connected.
     var roundTripMilliseconds: Int64? { links.values.compactMap { $0.roundTripMilliseconds }.min() }
 

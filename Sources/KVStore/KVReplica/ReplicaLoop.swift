@@ -48,8 +48,8 @@ final class ReplicaLoop: @unchecked Sendable {
     var stateWriter: StateWriter?
     /// The thread that executes long commands. It is created for the first one.
     var executor: WorkerThread?
-    private var transport: PeerTransport?
-    private var reportedAddresses: ReportedAddresses = ReportedAddresses()
+    private(set) var transport: PeerTransport?
+    var reportedAddresses: ReportedAddresses = ReportedAddresses()
     private var ticker: Ticker?
     /// The callbacks of waiting proposals. A ticket identifies a request to the core, which returns it with the result.
     private(set) var outcomes: [Ticket: OutcomeHandler] = [:]
@@ -151,11 +151,7 @@ final class ReplicaLoop: @unchecked Sendable {
                 // Gives the core the current time, in case the loop was idle.
                 core.wake(at: now)
                 core.receive(message, from: peer)
-                // A witness applies nothing, and keeps the whole directory.
-                if case .directory(let index, let members) = message, !configuration.raft.isWitness {
-                    reportedAddresses.record(members, at: index, from: peer)
-                    updateLinks()
-                }
+                if case .directory(let index, let members) = message { learnAddress(of: peer, members, at: index) }
             },
             batchEnded: { [self] in processOutputs() },
             dropped: { [self] peer in core.unreachable(peer) },
@@ -383,7 +379,7 @@ extension ReplicaLoop {
             published.withLock { $0.publish(snapshot) }
         }
         if core.statesInstalled != statesInstalled { invalidateHistoryCaches() }
-        if output.hasNewMembers { refreshMembers() }
+        if output.hasNewMembers { refreshMembers() } else if !reportedAddresses.isEmpty { updateLinks() }
         // Delivering to many watchers takes long: messages to members go out first.
         if !output.notices.isEmpty { transport?.flush() }
         for notice in output.notices { deliver(notice) }
@@ -438,22 +434,10 @@ extension ReplicaLoop {
         for observe in observers { observe(actingRole) }
     }
 
-    /// See `ReportedAddresses`. The core informs a witness itself.
-    private func sendDirectory(to peer: PeerID) {
-        guard !configuration.raft.isWitness, peer != core.raft.configuration.witness, !core.isLoadingState else {
-            return
-        }
-        transport?.send(Envelope(to: peer, .directory(core.state.appliedIndex, core.members)))
-        transport?.flush()
-    }
-
-    private func updateLinks() {
-        transport?.update(reportedAddresses.completing(core.members, at: core.state.appliedIndex))
-    }
-
     private func refreshMembers() {
         hasNewMembers = true
         updateLinks()
+        for member in core.members { sendDirectory(to: member.id) }
         let raft = core.raft.configuration
         members = core.members.filter { raft.contains($0.id) }.map { member in
             ReplicaMember(

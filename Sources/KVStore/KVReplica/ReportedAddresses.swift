@@ -8,6 +8,8 @@ import Raft
 struct ReportedAddresses {
     private var reports: [PeerID: (member: Member, index: LogIndex)] = [:]
 
+    var isEmpty: Bool { reports.isEmpty }
+
     mutating func record(_ directory: [Member], at index: LogIndex, from peer: PeerID) {
         reports[peer] = nil
         guard reports.count < StateMachine.membersMax, let own = directory.first(where: { $0.id == peer }) else {
@@ -17,8 +19,30 @@ struct ReportedAddresses {
     }
 
     /// The members to dial. `known` is this member's directory at the index `applied`.
-    mutating func completing(_ known: [Member], at applied: LogIndex) -> [Member] {
-        reports = reports.filter { $0.value.index > applied }
+    mutating func completing(_ known: [Member], at applied: LogIndex, removed: [PeerID]) -> [Member] {
+        reports = reports.filter { $0.value.index > applied && !removed.contains($0.key) }
         return known.filter { reports[$0.id] == nil } + reports.values.map(\.member)
+    }
+}
+
+extension ReplicaLoop {
+    /// The core informs a witness itself.
+    func sendDirectory(to peer: PeerID) {
+        guard !configuration.raft.isWitness, peer != core.raft.configuration.witness, !core.isLoadingState else {
+            return
+        }
+        transport?.sendIfConnected(Envelope(to: peer, .directory(core.state.appliedIndex, core.members)))
+    }
+
+    /// A witness applies nothing, and keeps the whole directory in its core.
+    func learnAddress(of peer: PeerID, _ directory: [Member], at index: LogIndex) {
+        guard !configuration.raft.isWitness, !core.raft.isLeader else { return }
+        reportedAddresses.record(directory, at: index, from: peer)
+        updateLinks()
+    }
+
+    func updateLinks() {
+        let removed: [PeerID] = core.raft.configuration.former
+        transport?.update(reportedAddresses.completing(core.members, at: core.state.appliedIndex, removed: removed))
     }
 }
