@@ -165,12 +165,14 @@ extension Layout {
         try ClusterAccess(identity: pki, servers: masters.map { "\($0.address.bracketed):\(apiPort)" }).open()
     }
 
-    /// The client URL of the store of a master that answers.
+    /// The client URL of the leader's store, or without one that of any master that answers.
     func storeURL() async throws -> String {
-        let connection: ClusterAccess.Connection = try connectToMasters()
-        let url: String = try await connection.storeURL()
-        await connection.client.shutdown()
-        return url
+        let report: MastersReport = try await MastersReport.thorough()
+        let answering: [Host] = report.statuses.filter { $0.status?["role"] != nil }.map(\.host)
+        guard let host = answering.first(where: { $0.name == report.leader }) ?? answering.first else {
+            throw CommandFailure("no master runs: 'tern heal' starts them")
+        }
+        return "https://\(host.address.bracketed):\(etcdPort)"
     }
 }
 

@@ -146,7 +146,7 @@ struct KeyRollout {
 
     private func outdatedMasters(_ plan: KeyPlan) async throws -> [MasterEndpoint] {
         guard try await connection.waitUntilReady(seconds: 0) else {
-            throw AbsentMaster(description: "the master at \(connection.servers) is not ready: see 'tern doctor'")
+            throw AbsentMaster(description: "the API is not ready: 'tern doctor' says why")
         }
         let endpoints = try await masters()
         // Checks all masters first, so that none is restarted while another one is down.
