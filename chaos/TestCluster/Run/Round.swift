@@ -31,6 +31,7 @@ struct Round {
             helpers.append(Task { [cluster] in try await Self.keepOperator(cluster) })
             try await play()
             try cluster.check()
+            if !result.hasPassed { try await cluster.requireMasters() }
         } catch { result.obstacle = (["\(error)"] + cluster.lastLogLines).joined(separator: "\n") }
         collect()
         for helper in helpers {

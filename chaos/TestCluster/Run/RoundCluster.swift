@@ -99,6 +99,11 @@ struct RoundCluster: Sendable {
         }
     }
 
+    /// Throws if a master is down while no fault acts, as after the death of its supervisor.
+    func requireMasters() async throws {
+        if !striker.isBlocking { try await hosts.waitUntilReady(masters) }
+    }
+
     var lastLogLines: [String] {
         masters.flatMap { name in UserProcess.tail(of: site.masters.log(of: name)).map { "\(name): \($0)" } }
     }
