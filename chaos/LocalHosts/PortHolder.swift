@@ -50,18 +50,24 @@ package struct PortHolder {
     /// Finds the process that listens on `port`, by looking for the inode of its socket in `/proc/*/fd`. Returns nil
     /// if the port is free.
     package init?(host: String, port: Int) throws {
-        guard try Self.isTaken(host, port) else { return nil }
         self.port = port
-        let tables = try ["/proc/net/tcp", "/proc/net/tcp6"].filter(Files.exists).map { path in try Files.text(path) }
-        let inodes = tables.flatMap { ListeningSockets.inodes(port: port, blocking: IPAddress(host), in: $0) }
-        let sockets = Set(inodes.map { "socket:[\($0)]" })
-        let processes = Files.names(in: "/proc").filter { $0.allSatisfy(\.isNumber) }
-        let holders = processes.filter { process in
-            let folder = "/proc/\(process)/fd"
-            return Files.names(in: folder).contains { Files.readLink("\(folder)/\($0)").map(sockets.contains) ?? false }
+        // A socket may close during the search, as that of a master which has just joined and listens anew.
+        for _ in 0..<3 where process == nil {
+            guard try Self.isTaken(host, port) else { return nil }
+            let tables = try ["/proc/net/tcp", "/proc/net/tcp6"].filter(Files.exists).map { path in try Files.text(path)
+            }
+            let inodes = tables.flatMap { ListeningSockets.inodes(port: port, blocking: IPAddress(host), in: $0) }
+            let sockets = Set(inodes.map { "socket:[\($0)]" })
+            let processes = Files.names(in: "/proc").filter { $0.allSatisfy(\.isNumber) }
+            let holders = processes.filter { process in
+                let folder = "/proc/\(process)/fd"
+                return Files.names(in: folder).contains {
+                    Files.readLink("\(folder)/\($0)").map(sockets.contains) ?? false
+                }
+            }
+            // Children may have inherited the socket, and their numbers can be lower than their parent's.
+            process = holders.first { holder in Self.parent(of: holder).map { !holders.contains($0) } ?? false }
         }
-        // Children may have inherited the socket, and their numbers can be lower than their parent's.
-        process = holders.first { holder in Self.parent(of: holder).map { !holders.contains($0) } ?? false }
         guard let process else { return }
         // The process may have exited meanwhile; it then counts as unknown.
         do {
