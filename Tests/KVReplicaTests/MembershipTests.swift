@@ -197,6 +197,14 @@ import Testing
         try await joiner.start()
         try await first.addMember(address)
         await joiner.completeJoin(clientURLs: [])
+        // A steady cluster does not repeat an election whose messages were lost.
+        try await eventually("the joiner has a link to both others") {
+            cluster.replicas.allSatisfy { other in
+                other.metrics.peer(address.id)?.isLinked == true
+                    && joiner.metrics.peer(other.configuration.id)?.isLinked == true
+            }
+        }
+        for replica in cluster.replicas + [joiner] { _ = try await replica.propose(put("before", "v")) }
         try await first.transferLeadership(to: address.id)
         _ = try await joiner.propose(put("after", "v"))
         try await cluster.start(PeerID(3))

@@ -59,7 +59,7 @@ package enum PeerMessage: Hashable, Sendable {
     case stateWanted
     /// To the leader: the newest entry format version that the sender supports and needs.
     case understands(UInt8)
-    /// To a witness, which does not store commands: the members' addresses, as of this entry.
+    /// The members' addresses as of this entry, for a witness or a member that is behind.
     case directory(LogIndex, [Member])
     /// To the leader: whether the sender's disk is low on space. Repeated while that is true, and sent once more when
     /// it ends.
