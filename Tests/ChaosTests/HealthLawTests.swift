@@ -44,6 +44,14 @@ import Testing
         #expect(found == ["requests to the application through w1: they have failed for 15.9 s, but m2 says ok"])
     }
 
+    @Test func `pods have 15 s to start after their machine, and only then`() {
+        let answers = { (second: Int) in all((12..<42).contains(second) ? "node-down w1" : nil) }
+        #expect(play("power@all", fails: 10..<55, answers: answers) == [])
+        #expect(play("power@all", fails: 10..<57, answers: answers).count == 1)
+        #expect(play("power@all", probe: .api, fails: 10..<45, answers: answers).count == 1)
+        #expect(play("isolate@worker", fails: 10..<45, answers: answers).count == 1)
+    }
+
     @Test func `a verdict may be ok if the probe's next attempt succeeds`() {
         #expect(play(fails: 10..<26) { _ in all(nil) } == [])
         #expect(play(fails: 10..<27) { _ in all(nil) }.count == 1)

@@ -99,7 +99,15 @@ package struct HealthLaw: Sendable {
         }
         if strikes.count > lastRound.faults { faultAfterOK = lastRound.isOK ? lastRound.faults : nil }
         lastRound = (strikes.count, masters.allSatisfy { answers[$0]?.isOK == true })
+        // Pods are not part of the verdict, and start a little later than their machine.
+        let arePodsStarting: Bool = strikes.contains { strike in
+            guard let ended = strike.ended, asked - ended < Self.noticeMilliseconds else { return false }
+            return strike.name.split(separator: "+").compactMap { FaultChoice(String($0)) }.contains {
+                [.kill, .power].contains($0.kind) && $0.touchesWorkers
+            }
+        }
         for (probe, var outage) in outages where asked - outage.began >= Self.noticeMilliseconds {
+            if probe != .api, arePodsStarting { continue }
             if !outage.wasJudged { longOutages += 1 }
             outage.wasJudged = true
             if outage.suspicion == nil, let lack = lack(of: answers, since: outage.began, strikes) {
