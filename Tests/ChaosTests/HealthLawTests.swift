@@ -52,6 +52,16 @@ import Testing
         #expect(play("isolate@worker", fails: 10..<45, answers: answers).count == 1)
     }
 
+    @Test func `a second fault on the masters delays the verdict by one grace period at most`() {
+        let cases = [("restart@all", 33, 0), ("restart@all", 34, 1), ("far@worker", 33, 1)]
+        for (second, noticed, count) in cases {
+            let found = play("mute@worker+\(second)", fails: 10..<40) {
+                all((noticed..<45).contains($0) ? "node-down w1" : nil)
+            }
+            #expect(found.count == count, "\(second), noticed at \(noticed) s")
+        }
+    }
+
     @Test func `a verdict may be ok if the probe's next attempt succeeds`() {
         #expect(play(fails: 10..<26) { _ in all(nil) } == [])
         #expect(play(fails: 10..<27) { _ in all(nil) }.count == 1)

@@ -171,6 +171,8 @@ package struct FaultChoice: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    package var touchesMasters: Bool { !touchesWorkers || target == .role(.all) }
+
     package var touchesWorkers: Bool {
         switch target {
         case .role(let role): role.hasWorkers

@@ -47,6 +47,8 @@ package struct HealthLaw: Sendable {
 
     package static let noticeMilliseconds: Int = 15_000
     package static let recoveryMilliseconds: Int = 30_000
+    /// The time that a new leader gives each node to report.
+    static let graceMilliseconds: Int = 8000
     /// Writes count as stopped after so long. An election takes far less.
     static let writePauseMillisecondsMax: Int = 10_000
     /// A busy master may miss so many rounds in a row.
@@ -99,15 +101,8 @@ package struct HealthLaw: Sendable {
         }
         if strikes.count > lastRound.faults { faultAfterOK = lastRound.isOK ? lastRound.faults : nil }
         lastRound = (strikes.count, masters.allSatisfy { answers[$0]?.isOK == true })
-        // Pods are not part of the verdict, and start a little later than their machine.
-        let arePodsStarting: Bool = strikes.contains { strike in
-            guard let ended = strike.ended, asked - ended < Self.noticeMilliseconds else { return false }
-            return strike.name.split(separator: "+").compactMap { FaultChoice(String($0)) }.contains {
-                [.kill, .power].contains($0.kind) && $0.touchesWorkers
-            }
-        }
         for (probe, var outage) in outages where asked - outage.began >= Self.noticeMilliseconds {
-            if probe != .api, arePodsStarting { continue }
+            if probe != .api, strikes.contains(where: { Self.hidesWorkers($0, at: asked) }) { continue }
             if !outage.wasJudged { longOutages += 1 }
             outage.wasJudged = true
             if outage.suspicion == nil, let lack = lack(of: answers, since: outage.began, strikes) {
@@ -152,6 +147,17 @@ package struct HealthLaw: Sendable {
             reportedCalm = strikes.count
             return
         }
+    }
+
+    /// Whether a true verdict may still miss a failure of the application (decision 0068).
+    private static func hidesWorkers(_ strike: Strike, at now: Moment) -> Bool {
+        let faults: [FaultChoice] = strike.name.split(separator: "+").compactMap { FaultChoice(String($0)) }
+        guard let ended = strike.ended else {
+            return faults.count > 1 && faults.contains(where: \.touchesMasters)
+                && now - strike.began < noticeMilliseconds + graceMilliseconds
+        }
+        return now - ended < noticeMilliseconds
+            && faults.contains { [.kill, .power].contains($0.kind) && $0.touchesWorkers }
     }
 
     private static func killsOneMaster(_ strike: Strike) -> Bool {

@@ -63,7 +63,3 @@ package struct FaultTargets: Sendable {
         }
     }
 }
-
-extension FaultChoice {
-    var touchesMasters: Bool { !touchesWorkers || target == .role(.all) }
-}
