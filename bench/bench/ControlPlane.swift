@@ -147,6 +147,9 @@ final class ControlPlane {
             try admin.ask(.create(accounts, Manifests.named("bench")))
             try admin.ask(.create("\(rbac)/clusterroles", Manifests.role))
             try admin.ask(.create("\(rbac)/clusterrolebindings", Manifests.binding))
+            for (resource, manifest) in Manifests.admission {
+                try admin.ask(.create("/apis/admissionregistration.k8s.io/v1/\(resource)", manifest))
+            }
         }
         let answer = try admin.ask(.create("\(accounts)/bench/token", #"{"spec":{"expirationSeconds":86400}}"#))
         let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", token: try answer.string("token"))

@@ -9,6 +9,26 @@ enum Manifests {
     private static let filler = String(decoding: Requests.value(1024), as: UTF8.self)
     private static let smallFiller = String(filler.prefix(109))
 
+    private static let ingressRules: String = """
+        [{"apiGroups":["networking.k8s.io"],"apiVersions":["v1"],"resources":["ingresses"],"operations":["*"]}]
+        """
+
+    /// A webhook and a policy as most clusters have them, by their resources. No request of a load matches them.
+    static let admission: KeyValuePairs<String, String> = [
+        "mutatingwebhookconfigurations": """
+        {"metadata":{"name":"bench"},"webhooks":[{"name":"bench.example.com","rules":\(ingressRules),\
+        "sideEffects":"None","admissionReviewVersions":["v1"],\
+        "clientConfig":{"service":{"namespace":"default","name":"absent"}}}]}
+        """,
+        "validatingadmissionpolicies": """
+        {"metadata":{"name":"bench"},"spec":{"matchConstraints":{"resourceRules":\(ingressRules)},\
+        "validations":[{"expression":"has(object.spec.tls)"}]}}
+        """,
+        "validatingadmissionpolicybindings": """
+        {"metadata":{"name":"bench"},"spec":{"policyName":"bench","validationActions":["Deny"]}}
+        """
+    ]
+
     /// 1 KiB of data.
     static func configMap(_ name: String, count: Int = 0) -> String {
         """

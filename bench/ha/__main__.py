@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import hardships
 import report
 from clients import Client, Wait
 from planes import ADDRESSES, Fault, Kubernetes, Plane, wait
@@ -24,6 +25,9 @@ RESULTS: Path = Path(__file__).resolve().parents[1] / "results"
 CLIENTS: int = 6
 # Longer than the 45 s in which client-go gives up a silent connection.
 LIMIT_SECONDS: int = 50
+IDLE_SECONDS: int = 30
+HARDSHIP_SECONDS: int = 20
+PARTS: list[str] = ["faults", "slow", "idle"]
 WEB: str = "/apis/apps/v1/namespaces/default/deployments/web"
 BOUND: str = "/api/v1/namespaces/default/pods?fieldSelector=spec.nodeName%3Dnode"
 
@@ -62,21 +66,28 @@ def scale_up(client: Client, taken: Wait) -> None:
         time.sleep(taken.longest() / 50)
 
 
-def trial(plane: Plane, fault: Fault) -> list[Row]:
-    scale(plane, 1)
-    victim = plane.leader()
+@contextlib.contextmanager
+def busy_clients(plane: Plane) -> Iterator[list[Client]]:
     with contextlib.ExitStack() as stack:
-        commands = [plane.direct(min(set(ADDRESSES) - {victim})), *[plane.balanced()] * CLIENTS]
-        scaler, *clients = [stack.enter_context(contextlib.closing(Client(each, plane.folder))) for each in commands]
-        scaler.insist("GET", WEB)
+        clients = [
+            stack.enter_context(contextlib.closing(Client(plane.balanced(), plane.folder))) for _ in range(CLIENTS)]
         for number, client in enumerate(clients):
             client.insist("GET", WEB)
             threading.Thread(target=client.write, args=[f"c{number}"], daemon=True).start()
             threading.Thread(target=client.watch, daemon=True).start()
         time.sleep(1)
+        for client in clients:
+            client.writing.ended = client.watching.ended = 0
+        yield clients
+
+
+def trial(plane: Plane, fault: Fault) -> list[Row]:
+    scale(plane, 1)
+    victim = plane.leader()
+    survivor = plane.direct(min(set(ADDRESSES) - {victim}))
+    with contextlib.closing(Client(survivor, plane.folder)) as scaler, busy_clients(plane) as clients:
+        scaler.insist("GET", WEB)
         waits = {"slowest writer": [each.writing for each in clients], "slowest watch": [c.watching for c in clients]}
-        for each in sum(waits.values(), []):
-            each.ended = 0
         plane.strike(fault, victim)
         began, waits["new pods bound"] = time.monotonic(), [Wait()]
         threading.Thread(target=scale_up, args=[scaler, *waits["new pods bound"]], daemon=True).start()
@@ -88,6 +99,49 @@ def trial(plane: Plane, fault: Fault) -> list[Row]:
     plane.settle()
     print(f"{plane.name}, {victim} {fault.value}: " + ", ".join(f"{row.seconds} s" for row in rows), flush=True)
     return rows
+
+
+def endure(plane: Plane, title: str, hardship: contextlib.AbstractContextManager[None]) -> str:
+    with busy_clients(plane) as clients, hardship:
+        # Not earlier, because laying a wire may lose packets.
+        term = plane.term()
+        for client in clients:
+            client.writing.ended = 0
+        time.sleep(HARDSHIP_SECONDS)
+        longest = max(client.writing.longest() for client in clients)
+        elections = plane.term() - term
+    plane.settle()
+    return f"{plane.name}, {title}: the slowest writer waits {longest:.2f} s; {elections} elections"
+
+
+def endure_each(plane: Plane) -> Iterator[str]:
+    for each in hardships.ROUND_TRIP_MILLISECONDS:
+        yield endure(plane, f"round trips of {each} ms", hardships.far_links(plane, each))
+    for each in hardships.SYNC_MILLISECONDS:
+        yield endure(plane, f"syncs of {each} ms", hardships.slow_disks(plane, each))
+
+
+def idle(plane: Plane) -> str:
+    fields = {f"field{each}": {"type": "string", "description": "word " * 20} for each in range(50)}
+    schema = {"openAPIV3Schema": {"type": "object", "properties": fields}}
+    create(plane, [{
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"k{each}s.example.com"},
+        "spec": {
+            "group": "example.com", "scope": "Namespaced", "names": {"plural": f"k{each}s", "kind": f"K{each}"},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}} for each in range(100)])
+    scale(plane, 200)
+    time.sleep(2 * IDLE_SECONDS)
+    folders = [Path(f"/proc/{process}") for host in ADDRESSES for process in plane.processes(host)]
+
+    def ticks() -> int:
+        return sum(int(part) for each in folders for part in (each / "stat").read_text().split(")")[-1].split()[11:13])
+
+    before = ticks()
+    time.sleep(IDLE_SECONDS)
+    share = (ticks() - before) / os.sysconf("SC_CLK_TCK") / IDLE_SECONDS
+    memory = sum(int((each / "status").read_text().split("RssAnon:")[1].split()[0]) for each in folders) >> 10
+    return f"{plane.name}, idle with 100 CRDs and 200 pods: {1000 * share:.0f} ms of CPU a second, {memory} MiB"
 
 
 @contextlib.contextmanager
@@ -103,12 +157,20 @@ def started(kind: type[Plane], options: argparse.Namespace) -> Iterator[Plane]:
             plane.end()
 
 
+def publish(rows: list[Row]) -> None:
+    print(report.table(rows, LIMIT_SECONDS), flush=True)
+    if len({row.system for row in rows}) > 1:
+        (RESULTS / "ha.tsv").write_text("".join("\t".join(map(str, row)) + "\n" for row in [Row._fields, *rows]))
+        (RESULTS / "ha.svg").write_text(report.chart(rows, LIMIT_SECONDS))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tern", type=Path)
     parser.add_argument("--upstream", type=Path, required=True, help="the folder with Kubernetes' programs and etcd's")
     parser.add_argument("--count", type=int, default=30, help="of each fault")
     parser.add_argument("--peer-count", type=int, help="for Kubernetes, whose three faults take three minutes")
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
     options = parser.parse_args()
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if os.geteuid() or not shutil.which("haproxy") or not (options.upstream / "etcdctl").exists():
@@ -120,11 +182,13 @@ def main() -> None:
     rows: list[Row] = []
     for kind in filter(counts.get, counts):
         with started(kind, options) as plane:
-            rows += [row for _ in range(counts[kind]) for fault in Fault for row in trial(plane, fault)]
-    print(report.table(rows, LIMIT_SECONDS))
-    if all(counts.values()):
-        (RESULTS / "ha.tsv").write_text("".join("\t".join(map(str, row)) + "\n" for row in [Row._fields, *rows]))
-        (RESULTS / "ha.svg").write_text(report.chart(rows, LIMIT_SECONDS))
+            if "faults" in options.parts:
+                rows += [row for _ in range(counts[kind]) for fault in Fault for row in trial(plane, fault)]
+                publish(rows)
+            for line in endure_each(plane) if "slow" in options.parts else []:
+                print(line, flush=True)
+            if "idle" in options.parts:
+                print(idle(plane), flush=True)
 
 
 try:

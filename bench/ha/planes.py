@@ -75,6 +75,9 @@ class Plane:
     def leader(self) -> str:
         return self.run(self.tern, "leader").strip()
 
+    def term(self) -> int:
+        return int(json.loads(self.run(*self.balanced(), "get", "--raw=/tern/status"))["term"])
+
     def settle(self) -> None:
         wait("all are ready", lambda: all(self.run(*self.direct(host), "get", "--raw=/readyz") for host in ADDRESSES))
         # The balancer needs two good probes.
@@ -171,15 +174,21 @@ class Kubernetes(Plane):
             super().settle()
             time.sleep(4)
 
+    def etcdctl(self, *words: str) -> str:
+        endpoints = ",".join(f"{address}:2379" for address in ADDRESSES.values())
+        flags = [f"--endpoints={endpoints}", "--command-timeout=60s", "-wjson"]
+        return self.run(*self.inside("sw"), f"{self.upstream}/etcdctl", *flags, *words)
+
+    def term(self) -> int:
+        return max(int(each["Status"]["raftTerm"]) for each in json.loads(self.etcdctl("endpoint", "status")))
+
     def leader(self) -> str:
         """The machine of the acting controller manager, which also gets etcd's leadership."""
         lease = ["--namespace=kube-system", "lease", "kube-controller-manager", "-ojsonpath={.spec.holderIdentity}"]
         host = self.run(*self.balanced(), "get", *lease).split("_")[0]
-        etcdctl = [*self.inside("sw"), f"{self.upstream}/etcdctl"]
-        endpoints = "--endpoints=" + ",".join(f"{address}:2379" for address in ADDRESSES.values())
-        members = json.loads(self.run(*etcdctl, endpoints, "member", "list", "-wjson"))["members"]
+        members = json.loads(self.etcdctl("member", "list"))["members"]
         member = next(each["ID"] for each in members if each["name"] == host)
-        self.run(*etcdctl, endpoints, "move-leader", f"{member:x}")
+        self.etcdctl("move-leader", f"{member:x}")
         return host
 
     def end(self) -> None:

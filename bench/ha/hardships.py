@@ -1,0 +1,52 @@
+"""Slow disks and far links, which strike all three machines of a control plane alike."""
+
+import contextlib
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from planes import ADDRESSES, Plane
+
+SYNC_MILLISECONDS: list[int] = [10, 100, 700, 3000]
+ROUND_TRIP_MILLISECONDS: list[int] = [20, 200]
+
+
+@contextlib.contextmanager
+def running(commands: list[list[str]]) -> Iterator[None]:
+    processes = [subprocess.Popen(command) for command in commands]
+    try:
+        yield
+        if ended := [process.args for process in processes if process.poll() is not None]:
+            raise SystemExit(f"this has ended too early: {ended}")
+    finally:
+        for process in processes:
+            process.terminate()
+            process.wait()
+
+
+def slow_disks(plane: Plane, milliseconds: int) -> contextlib.AbstractContextManager[None]:
+    """A preloaded library would miss etcd, which makes its own system calls."""
+    calls = "fsync,fdatasync"
+    strace = ["strace", "-qqf", "-o/dev/null", f"-etrace={calls}", f"-einject={calls}:delay_exit={milliseconds}ms"]
+    return running([
+        [*strace, f"-p{process}"] for host in ADDRESSES for process in plane.processes(host)
+        if Path(f"/proc/{process}/comm").read_text().strip() in ("tern", "etcd")])
+
+
+@contextlib.contextmanager
+def far_links(plane: Plane, milliseconds: int) -> Iterator[None]:
+    """Leads each machine's port through `chaos wire`. A round trip between two machines passes four times."""
+    def for_each_port(script: str) -> None:
+        for host in ADDRESSES:
+            plane.run(*plane.inside("sw"), "sh", "-ec", script, host)
+
+    wire = [*plane.inside("sw"), str(plane.tern.with_name("chaos")), "wire", f"--delay={milliseconds // 4}"]
+    for_each_port(
+        "ip link add $0-far type veth peer name $0-near; ip link set $0-near up; "
+        "echo 1 > /proc/sys/net/ipv4/conf/$0/arp_ignore")
+    with running([[*wire, host, f"{host}-near"] for host in ADDRESSES]):
+        for_each_port("ip link set $0 nomaster; ip link set $0-far master br0 up")
+        plane.settle()
+        yield
+        for_each_port("ip link set $0-far nomaster; ip link set $0 master br0")
+    for_each_port("ip link delete $0-far")
