@@ -64,7 +64,7 @@ struct WatchedNode: Equatable {
 }
 
 final class ServiceAgent: Sendable {
-    /// What other parts of the worker need to know.
+    /// The trials, the check of the setup and the list of masters read this state.
     private struct Progress {
         var hasSynced = false
         var hasUnverifiedRules = false

@@ -170,7 +170,7 @@ extension Layout {
         let report: MastersReport = try await MastersReport.thorough()
         let answering: [Host] = report.statuses.filter { $0.status?["role"] != nil }.map(\.host)
         guard let host = answering.first(where: { $0.name == report.leader }) ?? answering.first else {
-            throw CommandFailure("no master runs: 'tern heal' starts them")
+            throw CommandFailure("no master answers: 'tern heal' brings them back")
         }
         return "https://\(host.address.bracketed):\(etcdPort)"
     }
