@@ -10,6 +10,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import aged
 import kubeadm
 import shop
 from machines import Lab, Machine, wait
@@ -85,6 +86,18 @@ def check(lab: Lab) -> None:
     before = first.sh(listing)
     assert "all are equal" in adopt(first, "check")
     assert first.sh(listing) == before
+
+
+def take_aged_objects(lab: Lab) -> None:
+    """`check` reads objects of old versions as kube-apiserver does"""
+    first = lab.machines[0]
+    for key, value in aged.OBJECTS.items():
+        (first.folder / "value").write_bytes(value)
+        etcdctl(first, f"put {key} <{first.folder}/value")
+    served = kubeadm.get(first, "ingresses,endpointslices -l aged=yes")["items"]
+    assert len(served) == len(aged.OBJECTS), served
+    assert "all are equal" in adopt(first, "check --rehearsal-seconds 1")
+    first.sh("kubectl delete ingresses,endpointslices -l aged=yes")
 
 
 def interrupt(lab: Lab) -> None:
@@ -269,6 +282,7 @@ STEPS = [
     kubeadm.create,
     shop.fill,
     check,
+    take_aged_objects,
     interrupt,
     fail_to_start,
     take_over,

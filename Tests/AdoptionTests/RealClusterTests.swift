@@ -103,4 +103,65 @@ import Testing
         #expect(byKind[slice.kind]?["endpoints"]?[0]?["zone"] == "z")
         #expect(byKind[budget.kind]?["spec", "selector", "matchExpressions"]?[0]?["operator"] == "Exists")
     }
+
+    private func imported(_ key: String, _ value: [UInt8]) throws -> JSON {
+        let store = ImportedStore(etcd: Samples.etcd([(key, value)]), keys: try KubernetesKeys(nil))
+        #expect(store.verdict.refusals == [])
+        let objects = try StoredObjects(store.records, nil)
+        var found: [JSON] = []
+        try objects.forEach { found.append(try objects.entry($0).object) }
+        return try #require(found.first { $0.name == "a" })
+    }
+
+    private func stored(_ apiVersion: String, _ kind: String, _ build: (inout ProtobufWriter) -> Void) -> [UInt8] {
+        var body = ProtobufWriter()
+        body.message(1) { metadata in
+            metadata.string(1, "a")
+            metadata.string(3, "shop")
+        }
+        body.message(2, build)
+        return ProtobufEnvelope.head(apiVersion: apiVersion, kind: kind)
+            + ProtobufEnvelope.bodyHead(bytes: body.bytes.count) + body.bytes
+    }
+
+    @Test(arguments: ["extensions/v1beta1", "networking.k8s.io/v1beta1"])
+    func `an old Ingress keeps its backends, and its paths get a type`(version: String) throws {
+        var path = ProtobufWriter()
+        path.message(2) { backend in
+            backend.string(1, "web")
+            backend.message(2) { $0.int(2, 80) }
+        }
+        let value = stored(version, "Ingress") { spec in
+            spec.message(1) { backend in
+                backend.string(1, "other")
+                backend.message(2) { $0.string(3, "http") }
+            }
+            spec.message(3) { $0.message(2) { $0.message(1) { $0.field(1, bytes: path.bytes) } } }
+        }
+        let ingress = try imported("/registry/ingress/shop/a", value)
+        #expect(ingress["spec", "defaultBackend"] == ["service": ["name": "other", "port": ["name": "http"]]])
+        #expect(
+            ingress["spec", "rules"]?[0]?["http", "paths"]?[0] == [
+                "pathType": "ImplementationSpecific", "backend": ["service": ["name": "web", "port": ["number": 80]]]
+            ])
+    }
+
+    @Test func `an old endpoint's hints do not become its zone`() throws {
+        let value = stored("discovery.k8s.io/v1beta1", "EndpointSlice") { endpoint in
+            endpoint.string(1, "10.0.0.1")
+            endpoint.message(7) { $0.message(1) { $0.string(1, "z") } }
+        }
+        let endpoint = try imported("/registry/endpointslices/shop/a", value)["endpoints"]?[0]
+        #expect(endpoint?["hints"] == ["forZones": [["name": "z"]]] && endpoint?["zone"]?.string == nil)
+    }
+
+    @Test(arguments: UInt64(1)...200) func `a damaged old object is taken or refused by its key`(seed: UInt64) throws {
+        var chance = Seeded(state: seed)
+        let noise = (0..<Int.random(in: 0...12, using: &chance)).map { _ in UInt8.random(in: 0...26, using: &chance) }
+        let value = stored("extensions/v1beta1", "Ingress") { $0.field(1, bytes: noise) }
+        let key = "/registry/ingress/shop/a"
+        let store = ImportedStore(etcd: Samples.etcd([(key, value)]), keys: try KubernetesKeys(nil))
+        let isTaken = store.records.get(Key("/registry/networking.k8s.io/ingresses/shop/a")) != nil
+        #expect(store.verdict.refusals.map { $0.contains(key) } == (isTaken ? [] : [true]))
+    }
 }

@@ -37,8 +37,8 @@ enum KubernetesLayout {
         let table: SchemaTable = .standard
         var (tree, version): (JSON, String) = try decoded(value)
         if version == LegacyDefinition.apiVersion { tree = LegacyDefinition.converted(tree) }
-        if OldVersions.likeV1.contains(version) { try OldVersions.upgrade(&tree, from: version) }
-        version = servedVersion(tree.apiVersion)
+        if OldVersions.likeV1.contains(version) { OldVersions.upgrade(&tree) }
+        version = OldVersions.served(tree.apiVersion)
         tree["apiVersion"] = .string(version)
         let kind: GroupVersionKind = GroupVersionKind(apiVersion: version, kind: tree.kind)
         guard table.resource(kind: kind)?.resource.stored == resource.resource.stored else {
@@ -51,10 +51,6 @@ enum KubernetesLayout {
         var object: JSON = checked.object
         table.applyDefaults(&object, as: kind)
         return object
-    }
-
-    private static func servedVersion(_ apiVersion: String) -> String {
-        OldVersions.likeV1.contains(apiVersion) ? "\(apiVersion.prefix { $0 != "/" })/v1" : apiVersion
     }
 
     /// The object, and the version in which it was stored.
@@ -72,7 +68,7 @@ enum KubernetesLayout {
         }
     }
 
-    /// The protobuf value with `servedVersion` in its envelope.
+    /// The protobuf value in the version that is served.
     private static func relabelled(_ value: [UInt8]) throws -> [UInt8] {
         var reader: ProtobufReader = ProtobufReader(value.dropFirst(SchemaTable.protobufMagic.count))
         guard try reader.next(), reader.field == 1 else { return value }
@@ -81,8 +77,8 @@ enum KubernetesLayout {
         else {
             return value
         }
-        let body: [UInt8] = try reader.byteArray()
-        return ProtobufEnvelope.head(apiVersion: servedVersion(type.key), kind: type.value)
+        let body: [UInt8] = try OldFields.renumbered(try reader.byteArray(), kind: type.value)
+        return ProtobufEnvelope.head(apiVersion: OldVersions.served(type.key), kind: type.value)
             + ProtobufEnvelope.bodyHead(bytes: body.count) + body
     }
 }

@@ -3,16 +3,23 @@
 import API
 
 enum OldVersions {
-    /// In protobuf, their fields have the numbers of `v1`. `upgrade` handles those whose name or meaning has changed.
+    /// They are decoded as `v1`. `OldFields` handles the fields whose number has changed, and `upgrade` those with
+    /// another name or meaning.
     static let likeV1: Set<String> = [
         "networking.k8s.io/v1beta1", "storage.k8s.io/v1beta1", "resource.k8s.io/v1beta2",
         "apiregistration.k8s.io/v1beta1", "admissionregistration.k8s.io/v1beta1", "batch/v1beta1", "policy/v1beta1",
         "coordination.k8s.io/v1beta1", "discovery.k8s.io/v1beta1", "node.k8s.io/v1beta1", "scheduling.k8s.io/v1beta1",
         "rbac.authorization.k8s.io/v1beta1", "flowcontrol.apiserver.k8s.io/v1beta1",
-        "flowcontrol.apiserver.k8s.io/v1beta2", "flowcontrol.apiserver.k8s.io/v1beta3"
+        "flowcontrol.apiserver.k8s.io/v1beta2", "flowcontrol.apiserver.k8s.io/v1beta3", "extensions/v1beta1"
     ]
     /// The keys of kinds that Kubernetes has removed. No API shows or deletes them.
     static let removedPrefixes: [String] = ["/registry/podsecuritypolicy/", "/registry/podpresets/"]
+
+    /// The version as which an object of `apiVersion` is decoded. Only Ingresses are read from the group `extensions`.
+    static func served(_ apiVersion: String) -> String {
+        guard likeV1.contains(apiVersion) else { return apiVersion }
+        return apiVersion == "extensions/v1beta1" ? "networking.k8s.io/v1" : "\(apiVersion.prefix { $0 != "/" })/v1"
+    }
 
     static func unreadable(_ apiVersion: String, _ kind: String) -> AdoptionError {
         AdoptionError(
@@ -20,18 +27,15 @@ enum OldVersions {
                 + "kubectl get \(kind.lowercased()) --all-namespaces -o json | kubectl replace -f -")
     }
 
-    /// Gives an object that was stored in `version`, and was decoded as `v1`, the meaning that it had.
-    static func upgrade(_ object: inout JSON, from version: String) throws(AdoptionError) {
+    /// Gives an object that was stored in one of these versions, and was decoded as `v1`, the meaning that it had.
+    static func upgrade(_ object: inout JSON) {
         switch object.kind {
         case "PriorityLevelConfiguration": upgradeShares(&object)
         case "PodDisruptionBudget": upgradeSelector(&object)
         case "EndpointSlice":
             guard let endpoints = object["endpoints"]?.array else { return }
-            // The hints had the number that the zone has now.
-            guard endpoints.allSatisfy({ $0["zone"] == nil }) else { throw unreadable(version, object.kind) }
             object["endpoints"] = .array(endpoints.map(upgradedEndpoint))
-        // Its backends have other fields.
-        case "Ingress": throw unreadable(version, object.kind)
+        case "Ingress": upgradeRules(&object)
         default: break
         }
     }
@@ -61,6 +65,35 @@ enum OldVersions {
         } else if budget["spec", "selector"] == selector("DoesNotExist") {
             budget["spec", "selector"] = [:]
         }
+    }
+
+    /// A path without a type had a default.
+    private static func upgradeRules(_ ingress: inout JSON) {
+        if let backend = ingress["spec", "backend"] {
+            ingress["spec", "defaultBackend"] = upgradedBackend(backend)
+            ingress["spec", "backend"] = nil
+        }
+        guard var rules = ingress["spec", "rules"]?.array else { return }
+        for index in rules.indices {
+            guard var paths = rules[index]["http", "paths"]?.array else { continue }
+            for each in paths.indices {
+                if paths[each]["pathType"]?.string == nil { paths[each]["pathType"] = "ImplementationSpecific" }
+                paths[each]["backend"] = paths[each]["backend"].map(upgradedBackend)
+            }
+            rules[index]["http", "paths"] = .array(paths)
+        }
+        ingress["spec", "rules"] = .array(rules)
+    }
+
+    /// Only a backend that was stored as JSON still has its old fields.
+    private static func upgradedBackend(_ old: JSON) -> JSON {
+        var backend: JSON = old
+        if let name = old["serviceName"]?.string, !name.isEmpty, let port = old["servicePort"] {
+            backend["service"] = ["name": .string(name), "port": port.string == nil ? ["number": port] : ["name": port]]
+        }
+        backend["serviceName"] = nil
+        backend["servicePort"] = nil
+        return backend
     }
 
     private static func upgradedEndpoint(_ old: JSON) -> JSON {
