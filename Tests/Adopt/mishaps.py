@@ -77,6 +77,7 @@ def lose_machine(lab: Lab) -> None:
     with traffic(lab) as seen:
         everywhere(lab, RUN)
         refuses(others[0], f"revert --lost {first.name}", "is not lost")
+        refuses(others[0], "revert --lost cp9 --wait-seconds 10", "cp9 is none of cp1, cp2, cp3")
         first.cut_power()
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda each: adopt(each, f"revert --lost {first.name}"), others))
@@ -108,6 +109,40 @@ def lose_converter(lab: Lab) -> None:
     adopt(converter, "revert")
     assert len(etcdctl(converter, "member list").splitlines()) == len(lab.machines)
     require_writes(lab.machines, seen)
+
+
+def lose_only_master(lab: Lab) -> None:
+    """the only machine that had a master converts and is lost; the others keep etcd's data, and it joins them later"""
+    first, others = lab.machines[0], lab.machines[1:]
+    with ThreadPoolExecutor() as pool:
+        stopped = [pool.submit(adopt, each, RUN, "until Tern is ready") for each in others]
+        said = adopt(first, RUN, "has joined|Tern serves the cluster")
+    assert all(each.result() for each in stopped) and "has joined" in said, "one master alone counts as a success"
+    adopt(first, "revert", "has joined|serves the cluster")
+    first.cut_power()
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda each: adopt(each, f"revert --lost {first.name}"), others))
+    first.boot_again()
+    adopt(first, "revert")
+    members = {etcdctl(each, "member list") for each in lab.machines}
+    assert len(members) == 1 and len(members.pop().splitlines()) == len(lab.machines), "there are two clusters"
+
+
+def fail_to_import(lab: Lab) -> None:
+    """all machines go back by themselves when a key appears that the check has not seen"""
+    first, command = lab.machines[0], f"{RUN} --wait-seconds 60"
+    with ThreadPoolExecutor() as pool:
+        ends = [
+            pool.submit(refuses, each, command, "/calico/late" if each is first else "adoption was undone")
+            for each in lab.machines
+        ]
+        while not all(map(phase, lab.machines)) and not any(each.done() for each in ends):
+            time.sleep(0.02)
+        etcdctl(first, "put /calico/late 1")
+    etcdctl(first, "del /calico/late")
+    for each in ends:
+        each.result()
+    require_plane(lab, is_tern=False)
 
 
 def follow_advice(machine: Machine, command: str) -> None:
@@ -178,4 +213,4 @@ def cut_power(lab: Lab) -> None:
     everywhere(lab, "revert")
 
 
-MISHAPS = [lose_masters, lose_machine, lose_converter, cut_power]
+MISHAPS = [fail_to_import, lose_masters, lose_machine, lose_converter, lose_only_master, cut_power]

@@ -52,7 +52,8 @@ package struct AdoptionRecord: Hashable, Sendable, Codable {
     package var isOnTrial: Bool?
     /// The ID of the etcd cluster that this machine has made on the way back.
     package var returnedCluster: UInt64?
-    /// The machines that must vote in that etcd before this record may go. Until then they could make one of their own.
+    /// The machines that have yet to vote in the store that this one has made, in either direction. Until then they
+    /// could go back without it.
     package var followers: [ControlMachine]?
     /// The master's data directory.
     package var dataDirectory: String?

@@ -110,6 +110,16 @@ final class AdoptionSite {
         }
     }
 
+    /// Waits until the machines that could still go back without this one vote in its store.
+    func awaitFollowers(_ record: AdoptionRecord, lost: Set<String> = [], advice: String) async throws {
+        let own: PlaneClient = try client(record.own, port: record.apiPort)
+        for follower in record.followers ?? [] where !lost.contains(follower.name) {
+            try await patience.wait(until: "\(follower.name) has joined (\(advice))") { () -> Bool? in
+                try await own.members().contains { $0.peerURL == follower.peerURL && $0.votes } ? true : nil
+            }
+        }
+    }
+
     // MARK: - The master
 
     func requireService() throws {

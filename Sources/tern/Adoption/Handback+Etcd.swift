@@ -36,14 +36,16 @@ extension Handback {
         record.machines = [first, record.own]
     }
 
-    /// Before an interrupted return goes on: the others may have made their own etcd, or the first machine may be lost.
+    /// Before an interrupted return goes on: the others may serve another etcd, or the first machine may be lost.
     func reconsider(_ record: inout AdoptionRecord) async throws {
-        let other: PlaneClient? = try await Survey(site, record, lost: lost).returned
+        let other: PlaneClient? = try await Survey(site, record, lost: lost).joinable
         if record.isFirst {
             guard let other, let own = record.returnedCluster, try await other.position().cluster != own else { return }
             printLine("\(other.machine.name) has gone back without this machine, which now joins it.")
+            printError("warning: the writes that only this machine has taken are given up")
             try await site.kubeadm.stop(KubeadmComponent.allCases.reversed(), apiPort: record.apiPort)
-            try stageJoin(other.machine, &record)
+            try await removeMember(record.own, through: other)
+            record.machines = [other.machine, record.own]
             try site.enter(.returning, &record)
         } else if let other {
             record.machines = [other.machine, record.own]
@@ -54,6 +56,17 @@ extension Handback {
         }
     }
 
+    /// The etcd from before the adoption still counts this machine as a member, whose data the conversion has replaced.
+    private func removeMember(_ machine: ControlMachine, through other: PlaneClient) async throws {
+        try await site.patience.wait(until: "etcd has forgotten this machine's old data") { () -> Bool? in
+            guard let old = try await other.members().first(where: { $0.peerURL == machine.peerURL }) else {
+                return true
+            }
+            try await other.call("Cluster/MemberRemove") { $0.uint64(1, old.id) }
+            return nil
+        }
+    }
+
     /// This machine's etcd may have got its vote just before an interruption, and another one may need that vote. So
     /// silence decides nothing: the others either serve that etcd, or show their masters' logs.
     private func followsSurvivor(_ record: inout AdoptionRecord) async throws -> Bool {
@@ -61,22 +74,11 @@ extension Handback {
         return try await site.patience.wait(until: "the others serve, or run this command (\(Self.lostAdvice))") {
             () -> Bool? in
             let survey: Survey = try await Survey(site, record, lost: lost)
-            guard let other = survey.returned else {
+            guard let other = survey.joinable else {
                 return others.allSatisfy { survey.standings[$0.address] != nil } ? false : nil
             }
             record.machines = [other.machine, record.own]
             return true
-        }
-    }
-
-    /// Keeps the command open, and with it the record, while other machines could still go back without this one.
-    func awaitFollowers(_ record: AdoptionRecord) async throws {
-        let own: PlaneClient = try site.client(record.own, port: record.apiPort)
-        for follower in record.followers ?? [] where !lost.contains(follower.name) {
-            try await site.patience.wait(until: "\(follower.name) has joined etcd (\(Self.lostAdvice))") {
-                () -> Bool? in
-                try await own.members().contains { $0.peerURL == follower.peerURL && !$0.isLearner } ? true : nil
-            }
         }
     }
 

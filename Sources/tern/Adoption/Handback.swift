@@ -13,6 +13,8 @@ struct Handback {
     /// Masters that have no majority for so long count as down.
     private static let startSecondsMax: Int = 20
     static let lostAdvice: String = "if one is off for good: 'tern adopt revert --lost NAME' on the others"
+    private static let lostMasterWarning: String =
+        "warning: if a master has served on a lost machine, the writes that it took are given up"
     let site: AdoptionSite
     /// The names of the machines that the operator has declared lost.
     var lost: Set<String> = []
@@ -25,7 +27,15 @@ struct Handback {
     }
 
     func run(_ takeover: Takeover) async throws {
-        guard var record = try site.record() else { return printLine("This machine is not adopted: nothing to do.") }
+        guard var record = try site.record() else {
+            let remedy: String = "To give an adopted cluster back, first take this master out of it with 'tern remove'."
+            return printLine(
+                "This machine is not adopted: nothing to do." + (Files.exists(site.settingsFile) ? " \(remedy)" : ""))
+        }
+        // Only masters with a majority know all names.
+        for name in lost.subtracting(record.adopted.map(\.name)).sorted() {
+            printError("warning: --lost \(name) names no adopted machine, so it must be a master that has joined later")
+        }
         try await requireLostSilent(record.adopted, record)
         if record.phase == .returning { try await reconsider(&record) }
         if record.phase == .leavingKubeadm {
@@ -52,7 +62,7 @@ struct Handback {
         try site.kubeadm.start(KubeadmComponent.allCases)
         try site.setAside([site.store, site.identity, site.disabledSettingsFile], before: "revert")
         try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
-        if record.isFirst { try await awaitFollowers(record) }
+        if record.isFirst { try await site.awaitFollowers(record, lost: lost, advice: Self.lostAdvice) }
         try site.removeRecord()
         printLine("kubeadm's control plane serves the cluster on \(record.own.name).")
     }
@@ -71,6 +81,7 @@ struct Handback {
                     let cluster: UInt64 = try await site.client(machine, port: record.apiPort).position().cluster
                     guard cluster == record.etcdCluster else { return false }
                 }
+                printError(Self.lostMasterWarning)
                 return true
             }
             guard let client = survey.untouched else { return nil }
@@ -97,6 +108,7 @@ struct Handback {
                 return try await survey.withMaster { master -> Bool? in
                     if !isChecked {
                         let members: [ControlMachine] = try await master.members().compactMap(\.machine)
+                        try requireLostKnown(among: record.adopted + members)
                         try await requireLostSilent(members.filter { !record.adopted.contains($0) }, record)
                         try await wayBack.requireReturnable(master, through: "\(site.scratch)/tern.db", lost: lost)
                         try site.enter(.leavingTern, &record)
@@ -124,6 +136,12 @@ struct Handback {
         return try await master.changeRoster(.revert) {
             $0.renew(record.own, awaiting: awaited, now: Int(Timestamp.nowSeconds()))
         }
+    }
+
+    private func requireLostKnown(among machines: [ControlMachine]) throws {
+        let names: Set<String> = Set(machines.map(\.name))
+        let choice: String = names.sorted().joined(separator: ", ")
+        try Refusal.require(none: lost.subtracting(names).sorted().map { "--lost \($0) is none of \(choice)" })
     }
 
     private func requireLostSilent(_ machines: [ControlMachine], _ record: AdoptionRecord) async throws {
@@ -157,8 +175,9 @@ struct Handback {
             case .convert:
                 do { try stageEtcd(&record) } catch { throw Undoing(cause: error) }
                 record.machines = [record.own]
+                let unjoined: [ControlMachine] = record.isOnTrial == true ? record.adopted : record.followers ?? []
                 record.followers = record.adopted.filter {
-                    $0 != record.own && !lost.contains($0.name) && (record.isOnTrial == true || voters.contains($0))
+                    $0 != record.own && !lost.contains($0.name) && (unjoined + voters).contains($0)
                 }
             case .join(let first): try stageJoin(first, &record)
             }
@@ -234,6 +253,7 @@ struct Handback {
             if !isComplete { printError("warning: the lost machines were a majority, and may have had later writes") }
             return .convert
         case .keepsEtcd:
+            printError(Self.lostMasterWarning)
             try await Task.sleep(for: StandingPost.farewell)
             return .keepEtcd
         case .isUndone(let other): return .undo(Refusal(["the command was undone on \(other); its output says why"]))

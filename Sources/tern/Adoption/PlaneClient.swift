@@ -231,6 +231,8 @@ final class PlaneClient {
 }
 
 extension PlaneClient.Member {
+    var votes: Bool { !name.isEmpty && !isLearner }
+
     /// Nil if the member's URL is not that of a kubeadm machine.
     var machine: ControlMachine? {
         let host: Substring = peerURL.split(byte: "/").last?.dropLast(":2380".count) ?? ""

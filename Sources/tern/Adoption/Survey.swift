@@ -8,6 +8,8 @@ struct Survey {
     private(set) var untouched: PlaneClient?
     /// Another machine whose kube-apiserver serves an etcd that a `revert` has made.
     private(set) var returned: PlaneClient?
+    /// The machine whose etcd this one can join. For one that has converted, that may be the etcd that was adopted.
+    private(set) var joinable: PlaneClient?
     /// By the machines' addresses.
     private(set) var standings: [String: Standing] = [:]
     private(set) var clusters: [String: UInt64] = [:]
@@ -21,8 +23,10 @@ struct Survey {
                     masters.append(client)
                 } else if try await client.position().cluster == record.etcdCluster {
                     untouched = untouched ?? client
+                    if machine != record.own, record.returnedCluster != nil { joinable = joinable ?? client }
                 } else if machine != record.own {
                     returned = returned ?? client
+                    joinable = returned
                 }
             } catch {
                 let post: StandingPost? = await client.post()

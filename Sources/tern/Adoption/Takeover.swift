@@ -52,6 +52,10 @@ struct Takeover {
         }
         (record.isOnTrial, record.hasServed) = (nil, true)
         try site.enter(.tern, &record)
+        let advice: String = "Tern serves meanwhile; if it is off for good, the way back needs 'revert --lost NAME'"
+        try await site.awaitFollowers(record, advice: advice)
+        record.followers = nil
+        try site.enter(.tern, &record)
         printLine("Tern serves the cluster on \(record.own.name). 'tern adopt revert' gives it back to kubeadm.")
     }
 
@@ -107,7 +111,7 @@ struct Takeover {
             try await cancel(record)
             throw error
         }
-        record.isOnTrial = true
+        (record.isOnTrial, record.followers) = (true, record.others)
         try site.enter(.tern, &record)
     }
 
@@ -153,7 +157,9 @@ struct Takeover {
         let isAdopted: Bool = try await patience.wait(until: "Tern is ready on \(record.first.name)") {
             () -> Bool? in
             if try await first.plane() == .tern { return try await first.isReady(as: .tern) ? true : nil }
-            guard try await first.position().cluster != record.etcdCluster else { return nil }
+            // The first machine leaves the roster when it gives up. A master has no roster, so its store is asked last.
+            let hasLeft: Bool = try await first.changeRoster(.run) { $0.stage(of: record.first) == nil }
+            guard try await first.position().cluster != record.etcdCluster else { return hasLeft ? false : nil }
             return try await first.plane() == .kubernetes ? false : nil
         }
         guard isAdopted else { return false }
