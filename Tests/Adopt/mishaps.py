@@ -128,6 +128,16 @@ def lose_only_master(lab: Lab) -> None:
     assert len(members) == 1 and len(members.pop().splitlines()) == len(lab.machines), "there are two clusters"
 
 
+def cut_off_kubelet(lab: Lab) -> None:
+    """both swaps finish on a machine whose kubelet has reached no API since its start"""
+    last = lab.machines[-1]
+    last.sh("sed -i s/:6443/:6444/ /etc/kubernetes/kubelet.conf; systemctl restart kubelet")
+    everywhere(lab, RUN)
+    everywhere(lab, "revert --wait-seconds 150")
+    require_plane(lab, is_tern=False)
+    last.sh("sed -i s/:6444/:6443/ /etc/kubernetes/kubelet.conf; systemctl restart kubelet")
+
+
 def fail_to_import(lab: Lab) -> None:
     """all machines go back by themselves when a key appears that the check has not seen"""
     first, command = lab.machines[0], f"{RUN} --wait-seconds 60"
@@ -213,4 +223,4 @@ def cut_power(lab: Lab) -> None:
     everywhere(lab, "revert")
 
 
-MISHAPS = [fail_to_import, lose_masters, lose_machine, lose_converter, lose_only_master, cut_power]
+MISHAPS = [fail_to_import, cut_off_kubelet, lose_masters, lose_machine, lose_converter, lose_only_master, cut_power]

@@ -114,8 +114,8 @@ extension Handback {
                 let entries: [String] = members.map { $0.id == own.id ? record.own.entry : "\($0.name)=\($0.peerURL)" }
                 let manifest: [UInt8] = try site.kubeadm.pod(.etcd).manifest(joining: entries)
                 try Files.write(manifest, to: site.kubeadm.parked(.etcd), mode: 0o600, isDurable: true)
-                try site.kubeadm.start([.etcd])
             }
+            try await site.kubeadm.start([.etcd])
             guard own.isLearner else { return true }
             try await first.call("Cluster/MemberPromote") { $0.uint64(1, own.id) }
             return nil

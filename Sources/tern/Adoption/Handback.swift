@@ -59,7 +59,7 @@ struct Handback {
             try Files.moveDurably(staged(record), to: "\(record.etcdDirectory)/member")
         }
         if !record.isFirst { try await joinEtcd(record) }
-        try site.kubeadm.start(KubeadmComponent.allCases)
+        try await site.kubeadm.start(KubeadmComponent.allCases)
         try site.setAside([site.store, site.identity, site.disabledSettingsFile], before: "revert")
         try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
         if record.isFirst { try await site.awaitFollowers(record, lost: lost, advice: Self.lostAdvice) }
@@ -70,7 +70,7 @@ struct Handback {
     /// Whether this machine may start its old control plane again; false if the cluster has moved on without it.
     private func withdrawsFromRun(_ record: AdoptionRecord) async throws -> Bool {
         guard !record.isFirst else { return true }
-        try site.kubeadm.start([.etcd])
+        try await site.kubeadm.start([.etcd])
         let condition: String = "the command is finished or undone on \(record.first.name) (\(Self.lostAdvice))"
         return try await site.patience.wait(until: condition) { () -> Bool? in
             let survey: Survey = try await Survey(site, record, lost: lost)

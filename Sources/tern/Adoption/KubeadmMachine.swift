@@ -126,12 +126,17 @@ struct KubeadmMachine {
         }
     }
 
-    /// Gives the parked manifests back to the kubelet.
-    func start(_ components: [KubeadmComponent]) throws {
+    /// Gives the parked manifests back to the kubelet, and sees that it runs them. A kubelet that has reached no API since
+    /// its start still counts a parked pod as running, and then never starts a changed pod of that name.
+    func start(_ components: [KubeadmComponent]) async throws {
         for component in components where Files.exists(parked(component)) {
             try Files.moveDurably(parked(component), to: manifest(component))
         }
         if !hasParked { rmdir(parking) }
+        try await awaitStart(of: components)
+        guard let missing = try components.first(where: { try Self.processes(try pod($0)).isEmpty }) else { return }
+        printLine("Restarting the kubelet, because it does not run \(missing.rawValue).")
+        try Subprocess.run(["systemctl", "restart", "kubelet"])
     }
 
     /// The processes in this machine's network that run the pod's component.

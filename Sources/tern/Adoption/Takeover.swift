@@ -189,7 +189,7 @@ struct Takeover {
     /// Undoes a run that has started no master. A machine other than the first must have left the roster before.
     func cancel(_ record: AdoptionRecord, lost: Set<String> = []) async throws {
         try Files.removeTree(site.importedStore)
-        try site.kubeadm.start(KubeadmComponent.allCases)
+        try await site.kubeadm.start(KubeadmComponent.allCases)
         try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
         try await site.leaveRoster(.run, record, lost: lost)
         try site.removeRecord()
