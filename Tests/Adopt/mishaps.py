@@ -128,6 +128,29 @@ def lose_only_master(lab: Lab) -> None:
     assert len(members) == 1 and len(members.pop().splitlines()) == len(lab.machines), "there are two clusters"
 
 
+def restore_on_one(lab: Lab) -> None:
+    """a restored master that goes back waits for the others, and they give up later writes only when told to"""
+    first, restored, last = lab.machines
+    everywhere(lab, RUN)
+    restored.sh("tern config set masters -- --event-ttl 2h; rm -rf /var/tmp/saved; tern backup /var/tmp/saved")
+    for machine in lab.machines:
+        machine.sh("systemctl stop tern-master")
+    restored.sh("tern restore /var/tmp/saved/*.gz; tern init")
+    said = adopt(restored, "revert", "has joined|serves the cluster")
+    assert "cp1 has joined" in said and "flags of 'tern config' end" in said, said
+    assert "middle of a swap" in restored.sh("! tern doctor")
+    for machine in [first, last]:
+        machine.sh("systemctl start tern-master")
+    late = f"kubectl --server https://{first.address}:6443 annotate --overwrite namespace default late=yes"
+    wait("the old masters serve", lambda: first.sh(late))
+    refuses(first, "revert", f"revert --lost {first.name}")
+    adopt(first, f"revert --lost {first.name}")
+    everywhere(lab, "revert")
+    assert len(etcdctl(restored, "member list").splitlines()) == len(lab.machines)
+    for machine in lab.machines:
+        machine.sh("test ! -e /var/lib/tern/cluster-flags")
+
+
 def cut_off_kubelet(lab: Lab) -> None:
     """both swaps finish on a machine whose kubelet has reached no API since its start"""
     last = lab.machines[-1]
@@ -223,4 +246,13 @@ def cut_power(lab: Lab) -> None:
     everywhere(lab, "revert")
 
 
-MISHAPS = [fail_to_import, cut_off_kubelet, lose_masters, lose_machine, lose_converter, lose_only_master, cut_power]
+MISHAPS = [
+    fail_to_import,
+    cut_off_kubelet,
+    lose_masters,
+    lose_machine,
+    lose_converter,
+    lose_only_master,
+    restore_on_one,
+    cut_power,
+]

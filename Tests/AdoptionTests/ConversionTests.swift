@@ -2,6 +2,7 @@ import API
 import Adoption
 import KVCore
 import Objects
+import Operations
 import Testing
 
 @Suite struct AdoptedKeysTests {
@@ -60,6 +61,14 @@ import Testing
         let back: ExportedStore = try exported(store, known, from: nil, to: nil)
         let record = try #require(back.records.first { $0.key == Key("/registry/leases/kube-system/\(name)") })
         #expect(try JSON.parse(record.value)["spec", "leaseDurationSeconds"]?.int == seconds)
+    }
+
+    @Test func `the key of the masters' settings is not given back`() throws {
+        let key = "/registry/secrets/kube-system/\(SettingsKey.name)"
+        let store = try imported([(key, SettingsKey().secret.serialized())])
+        let back = try exported(store, Samples.known(["Secret": ["data", "immutable"]]), from: nil, to: nil)
+        #expect(store.objectCount == 2 && back.verdict.refusals == [])
+        #expect(back.records.map(\.key) == [Key("/registry/namespaces/kube-system")])
     }
 
     @Test func `an empty etcd is refused`() throws {

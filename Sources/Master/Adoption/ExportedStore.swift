@@ -84,6 +84,7 @@ package struct ExportedStore: Sendable {
         case GroupVersionResource("certificates.k8s.io", "v1beta1", "clustertrustbundles"):
             return object["spec", "signerName"] == "kubernetes.io/kube-apiserver-serving"
         case .pods: return ComponentPod.isComponent(object)
+        case .secrets: return object.namespace == SettingsKey.namespace && object.name == SettingsKey.name
         case .configMaps where object.namespace == "kube-system":
             return (Roster.Direction.allCases.map(\.objectName) + [ControlPlaneNames.object]).contains(object.name)
                 || (object.name.hasPrefix("network-policy.")

@@ -4,18 +4,25 @@ import Adoption
 import KVCore
 import KVEtcd
 import KVReplica
+import Objects
 import Worker
 
 extension Handback {
     /// etcd's next data, complete but not yet in its place. It is empty on a machine that joins.
     func staged(_ record: AdoptionRecord) -> String { "\(record.etcdDirectory)/member.reverted" }
 
-    func stageEtcd(_ record: inout AdoptionRecord) throws {
+    func stageEtcd(_ record: inout AdoptionRecord, voters: [ControlMachine]) throws {
         let cluster: UInt64 = .random(in: 1 ... .max)
         record.returnedCluster = cluster
         let stopped: StoppedStore = try StoppedStore(site.store)
         let current: NewStore = try stopped.begin(after: AdoptionSite.revisionBump)
         let records: [KeyValue] = try site.wayBack(record).exported(current.records)
+        // A removed machine has no Node. One that has a Node but no vote has never joined, or not since a restore.
+        record.followers = record.adopted.filter { [own = record.own] machine in
+            let node: Key = StoreKey.object(.nodes, namespace: nil, name: machine.name)
+            return machine != own && !lost.contains(machine.name)
+                && (voters.contains(machine) || current.records.get(node) != nil)
+        }
         let files: EtcdDirectory = EtcdDirectory(
             records, leases: current.leases, revision: current.revision, machine: record.own,
             member: UInt64.random(in: 1 ... .max), cluster: cluster)

@@ -7,6 +7,7 @@ import Adoption
 import KVCore
 import KVReplica
 import Raft
+import Recovery
 import Worker
 
 struct Handback {
@@ -48,7 +49,7 @@ struct Handback {
         if record.phase != .returning {
             try await prepare(&record)
             guard try await swap(&record) else {
-                try site.setAside([site.store, site.identity, site.disabledSettingsFile], before: "revert")
+                try retireMaster()
                 try site.enter(.leavingKubeadm, &record)
                 try await takeover.cancel(record, lost: lost)
                 return printLine("kubeadm's control plane serves etcd's own data on \(record.own.name) again.")
@@ -60,7 +61,7 @@ struct Handback {
         }
         if !record.isFirst { try await joinEtcd(record) }
         try await site.kubeadm.start(KubeadmComponent.allCases)
-        try site.setAside([site.store, site.identity, site.disabledSettingsFile], before: "revert")
+        try retireMaster()
         try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
         if record.isFirst { try await site.awaitFollowers(record, lost: lost, advice: Self.lostAdvice) }
         try site.removeRecord()
@@ -95,6 +96,7 @@ struct Handback {
     private func prepare(_ record: inout AdoptionRecord) async throws {
         let wayBack: WayBack = site.wayBack(record)
         try await wayBack.requireStartable()
+        try wayBack.printNotes()
         try site.placeImport(record)
         var (isChecked, lastServed): (Bool, Int) = (false, monotonicMilliseconds())
         try await site.patience.wait(until: "'tern adopt revert' runs on all masters (\(Self.lostAdvice))") {
@@ -103,6 +105,7 @@ struct Handback {
             if let stale = survey.untouched, !record.adopted.contains(where: { lost.contains($0.name) }) {
                 throw Self.refusal(beside: stale, record)
             }
+            try await requireNoMajority(survey, record)
             guard survey.returned == nil, Files.exists(site.settingsFile) else { return true }
             do {
                 return try await survey.withMaster { master -> Bool? in
@@ -126,6 +129,24 @@ struct Handback {
             }
         }
         try site.enter(.leavingTern, &record)
+    }
+
+    /// Masters with a majority beside another machine's etcd, as after a restore there, have writes that it lacks.
+    private func requireNoMajority(_ survey: Survey, _ record: AdoptionRecord) async throws {
+        guard let other = survey.returned, let own = survey.masters.first(where: { $0.machine == record.own }),
+            !lost.contains(record.own.name)
+        else { return }
+        do { _ = try await own.position() } catch { return }
+        throw Refusal([
+            "\(other.machine.name) has gone back to kubeadm, while this master serves other data. To give up the "
+                + "masters' writes and join it: tern adopt revert --lost \(record.own.name)"
+        ])
+    }
+
+    /// The copy of the flags of `tern config` is deleted, because the store has them too.
+    private func retireMaster() throws {
+        try Files.removeTree(ConfigFolder(dataDirectory: site.dataDirectory).path)
+        try site.setAside([site.store, site.identity, site.disabledSettingsFile], before: "revert")
     }
 
     private func areAllReady(_ record: AdoptionRecord, _ master: PlaneClient, _ survey: Survey) async throws -> Bool {
@@ -173,12 +194,8 @@ struct Handback {
             case .keepEtcd: return false
             case .undo(let reason): throw Undoing(cause: reason)
             case .convert:
-                do { try stageEtcd(&record) } catch { throw Undoing(cause: error) }
+                do { try stageEtcd(&record, voters: voters) } catch { throw Undoing(cause: error) }
                 record.machines = [record.own]
-                let unjoined: [ControlMachine] = record.isOnTrial == true ? record.adopted : record.followers ?? []
-                record.followers = record.adopted.filter {
-                    $0 != record.own && !lost.contains($0.name) && (unjoined + voters).contains($0)
-                }
             case .join(let first): try stageJoin(first, &record)
             }
         } catch let undoing as Undoing {

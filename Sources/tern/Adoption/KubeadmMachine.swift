@@ -4,6 +4,7 @@ import API
 import Adoption
 import FoundationEssentials
 import Glibc
+import Operations
 import Worker
 
 struct KubeadmMachine {
@@ -41,6 +42,13 @@ struct KubeadmMachine {
         do { return try JSONDecoder().decode(AdoptionRecord.self, from: Data(try Files.read(recordFile))) } catch {
             throw CommandFailure("\(recordFile) cannot be read: \(error)")
         }
+    }
+
+    /// For `tern doctor`.
+    func findings(hasMaster: Bool) throws -> [Finding] {
+        guard let record = try record(), record.phase != .tern || !hasMaster else { return [] }
+        let remedy: String = "if no 'tern adopt' runs here, repeat the interrupted one on all control-plane machines"
+        return [Finding("adoption", "this machine is in the middle of a swap", remedy: remedy)]
     }
 
     var parking: String { "\(directory)/\(Self.parkingName)" }

@@ -11,6 +11,7 @@ import NIOPosix
 import NetGRPC
 import NetPKI
 import Operations
+import Recovery
 import Worker
 
 struct WayBack {
@@ -30,6 +31,11 @@ struct WayBack {
         try await requireReturnable(client, through: "\(services.dataDir)/way-back.\(getpid()).db")
     }
 
+    func printNotes() throws {
+        guard try ConfigFolder(dataDirectory: services.dataDir).current() != nil else { return }
+        printLine("note: the flags of 'tern config' end with the masters; kubeadm's manifests keep their own")
+    }
+
     /// Refuses unless this machine has the keys, certificates and images that the components need.
     func requireStartable(forSeconds seconds: Int64 = 3600) async throws {
         guard Files.exists("\(kubeadm.pki.path)/ca.crt") else {
@@ -42,7 +48,7 @@ struct WayBack {
         var reasons: [String] = try KubeadmPKI.identityFiles.filter { name, source in
             try Files.exists("\(identity)/\(name)")
                 && Files.text("\(identity)/\(name)") != Files.text("\(kubeadm.pki.path)/\(source)")
-        }.map { "\($0.name) was replaced after the adoption, and kubeadm's certificates belong to the old one" }
+        }.map { "\($0.name) was replaced, and kubeadm's certificates belong to the old one, which only a backup has" }
         let pods: [StaticPod] = try KubeadmComponent.allCases.map(kubeadm.pod)
         let files: [String] = pods.flatMap(\.credentialFiles) + ["\(kubeadm.directory)/admin.conf"].filter(Files.exists)
         let old: [String] = try files.filter { try Self.expiry(of: $0) < wallClockSeconds() + seconds }

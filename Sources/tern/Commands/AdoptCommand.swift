@@ -6,7 +6,7 @@ struct AdoptCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "adopt", abstract: "Replace the control plane of a running kubeadm cluster, or give it back.",
         discussion: """
-            Adoption is experimental, so keep a snapshot of etcd.
+            Save a snapshot of etcd first.
 
             Run each command as root on every control-plane machine at the same time; they wait for each other. Nodes \
             and pods go on running. An interrupted command can be repeated, and 'run' and 'revert' undo each other.
@@ -69,7 +69,9 @@ struct AdoptCommand: AsyncParsableCommand {
         func run() async throws {
             let kubeadm: KubeadmMachine = try options.kubeadm()
             if let record = try kubeadm.record(), [.tern, .leavingTern].contains(record.phase) {
-                try await WayBack(kubeadm: kubeadm, services: options.machine, record: record).check()
+                let wayBack: WayBack = WayBack(kubeadm: kubeadm, services: options.machine, record: record)
+                try wayBack.printNotes()
+                try await wayBack.check()
                 return printLine("This machine is adopted, and nothing forbids 'tern adopt revert'.")
             }
             try await options.perform { takeover in

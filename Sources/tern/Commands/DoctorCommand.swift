@@ -63,6 +63,9 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         let root = geteuid() == 0 ? Finding("root") : Finding("root", "missing", remedy: "run this as root, with sudo")
         if needsMachine { report([root]) }
+        if root.trouble == nil, layout == nil, KubeadmMachine.isAdopted {
+            report(try KubeadmMachine(directory: KubeadmMachine.defaultDirectory).findings(hasMaster: master != nil))
+        }
         if worker != nil || (hasNoInstallation && needsMachine) {
             let runtime = try worker?.withKubeletFile()["--container-runtime-endpoint"]
             report(try WorkerPrerequisites.findings(hasExternalRuntime: runtime != nil))
