@@ -65,12 +65,9 @@ import Testing
         "nobodyVouches": 2, "testimonyIsLost": 11, "restoreKeepsRevision": 7, "restoreAwaitsNoReports": 6
     ]
 
-    /// Hardly any script has what this mistake needs. Without its other steps, the result depends less on chance.
-    static let steps = ["wallClockEndsAttachment": " --steps 4,7,14,15"]
-
     private static func search(_ line: String, count: Int) -> String {
         let name = String(line.prefix { $0 != ":" })
-        return "--mistake \(name) --seed \(seeds[name] ?? 1) --count \(count) --brief" + (steps[name] ?? "")
+        return "--mistake \(name) --seed \(seeds[name] ?? 1) --count \(count) --brief"
     }
 
     /// A longer search would begin further seeds beside the first.
