@@ -80,8 +80,9 @@ private final class Received: Sendable {
         }
     }
 
-    @Test func `protobuf comes in binary messages without a length, and the timeout closes the socket`() async throws {
-        try await watch("timeoutSeconds=1", accept: "application/vnd.kubernetes.protobuf") { _, _, received in
+    @Test(arguments: ["", ";as=PartialObjectMetadata;g=meta.k8s.io;v=v1"])
+    func `protobuf comes in binary messages without a length, and the timeout closes it`(form: String) async throws {
+        try await watch("timeoutSeconds=1", accept: "application/vnd.kubernetes.protobuf" + form) { _, _, received in
             try await eventually("the socket closes") { received.closeCode.withLock { $0 } == 1000 }
             let messages = received.messages.withLock { $0 }
             #expect(messages.count == 2)

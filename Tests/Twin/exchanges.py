@@ -112,6 +112,10 @@ class Exchanges(Tally):
         cases = [(seed, "discovery", "kubectl api-resources", lambda plane, _: introduction.discovery(plane.client))]
         cases += [(seed, "handshake", f"openssl s_client {each}", partial(self._handshake, each))
                   for each in introduction.HANDSHAKES]
+        # Chance may take hundreds of steps to reach the plain read of one kind.
+        cases += [(seed, "read", str(read), partial(self._read, read))
+                  for subject in OBJECTS for ending in dict.fromkeys(ENDINGS)
+                  for read in [Read(subject.collection + ending, Manner())]]
         while not self.is_over(self.walk_count):
             for _ in range(min(READS_AT_ONCE, self.limits.steps - self.walk_count)):
                 read = plan(Random(seed + self.walk_count))

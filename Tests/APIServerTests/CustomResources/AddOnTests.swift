@@ -62,6 +62,18 @@ import Testing
         }
     }
 
+    @Test(arguments: ["application/json", "application/yaml"])
+    func `a list of custom resources names the kind of each item, and has a continue token`(type: String) async throws {
+        try await withServer { server throws in
+            try await Custom.define(server, definition(spec: ["type": "object"]))
+            #expect(try server.json("POST", Custom.objects, body: Custom.widget("a", [:])).status == 201)
+            let text = try server.curl("GET", Custom.objects, headers: ["accept: \(type)"]).body
+            let list = try YAML.parse(Array(text.utf8))
+            #expect(list["items"]?.elements.map { "\($0.apiVersion) \($0.kind)" } == ["example.com/v1 Widget"])
+            #expect(list["metadata", "continue"] == "")
+        }
+    }
+
     @Test func `an embedded resource with metadata of the wrong type is refused`() async throws {
         try await withServer { server throws in
             let embedded: JSON = [

@@ -195,7 +195,8 @@ private final class HostPortWebhook: HTTPService {
             #expect(page["items"]?.elements.count == 2 && page["metadata", "remainingItemCount"] == 1)
         }
         let chosen = try server.json("GET", Self.first + "?labelSelector=converted%3Dyes&limit=1").body
-        #expect(chosen["items"]?.elements.map(\.name) == ["a"] && chosen["metadata", "continue"] != nil, "\(chosen)")
+        #expect(chosen["items"]?.elements.map(\.name) == ["a"], "\(chosen)")
+        #expect(chosen["metadata", "continue"]?.string?.isEmpty == false, "\(chosen)")
         #expect(try server.json("DELETE", Self.second).status == 200)
         #expect(try server.json("GET", Self.first).body["items"] == [])
         loops.stop()

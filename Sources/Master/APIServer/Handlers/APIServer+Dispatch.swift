@@ -35,7 +35,9 @@ extension APIServer {
                     && exchange.schema.hasProtobuf(target.resource.kind))
             if isPretty { exchange.representation.isPretty = true }
         } catch {
-            return exchange.fail(Refusals.notAcceptable(error, streams: isCollection))
+            // Kubernetes has one wording for custom resources.
+            let refusal: Representation.Refusal = target.resource.custom == nil ? error : .noForm
+            return exchange.fail(Refusals.notAcceptable(refusal, streams: isCollection))
         }
         if let refusal = Refusals.invalidIncludeObject(exchange) { return exchange.fail(refusal) }
         // A custom resource has no protobuf encoding, but its Scale and its metadata have.

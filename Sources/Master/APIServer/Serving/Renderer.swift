@@ -19,6 +19,13 @@ struct ListMeta: Sendable {
         if let remaining { json["remainingItemCount"] = .int(Int64(remaining)) }
         return json
     }
+
+    /// The metadata of a list of whole objects. That of custom resources always has `continue`, as in Kubernetes.
+    func tree(ofListOf resource: ResourceSchema) -> JSON {
+        var json: JSON = tree
+        if resource.custom != nil { json["continue"] = .string(continueToken) }
+        return json
+    }
 }
 
 struct Renderer: Sendable {
@@ -136,14 +143,24 @@ struct Renderer: Sendable {
     )
         -> ByteBuffer
     {
-        var buffer = ByteBuffer.forList(bytes: storedBytes + objects.count * StoredObject.spliceBytesMax + 512)
+        // Only the items of custom resources name their kind. This is the beginning of each item.
+        var opening = ByteBuffer()
+        if resource.custom == nil {
+            opening.writeStaticString("{")
+        } else {
+            opening.writeKind(resource.kind.kind, resource.resource.apiVersion)
+            opening.writeStaticString(",")
+        }
+        let extraBytes: Int = StoredObject.spliceBytesMax + opening.readableBytes
+        var buffer = ByteBuffer.forList(bytes: storedBytes + objects.count * extraBytes + 512)
         buffer.writeKind(resource.listKind, resource.resource.apiVersion)
         buffer.writeStaticString(",\"metadata\":")
-        buffer.writeBytes(meta.tree.serialized())
+        buffer.writeBytes(meta.tree(ofListOf: resource).serialized())
         buffer.writeStaticString(",\"items\":[")
         var isFirst = true
         for object in objects {
-            buffer.writeStaticString(isFirst ? "{" : ",{")
+            if !isFirst { buffer.writeStaticString(",") }
+            buffer.writeImmutableBuffer(opening)
             isFirst = false
             // Also writes the object's closing brace.
             object.stored.writeMembers(into: &buffer)
@@ -166,7 +183,8 @@ struct Renderer: Sendable {
                 "items": .array(items.map { Self.partial($0, version) })
             ]
         case .object:
-            let itemsWithoutKind = items.map { item in
+            let listed: [JSON] = items.map { item in
+                if resource.custom != nil { return item }
                 var item = item
                 item["kind"] = nil
                 item["apiVersion"] = nil
@@ -174,8 +192,8 @@ struct Renderer: Sendable {
             }
             return [
                 "kind": .string(resource.listKind), "apiVersion": .string(resource.resource.apiVersion),
-                "metadata": meta.tree,
-                "items": .array(itemsWithoutKind)
+                "metadata": meta.tree(ofListOf: resource),
+                "items": .array(listed)
             ]
         }
     }

@@ -23,6 +23,8 @@ final class HTTPWatchSink: WatchSink {
     private let events: SeriesCounter
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
+    /// The version of `meta.k8s.io`, if the client wants only metadata.
+    private let metadataVersion: String?
     private let transcoder: StoredProtobuf?
     /// The cache key for this watch's encoding of an event. `deliver` fills in `type` and `includesColumns`.
     private let encodingKey: FeedEvent.EncodingKey
@@ -39,7 +41,11 @@ final class HTTPWatchSink: WatchSink {
         self.backlogBytesMax = backlogBytesMax
         backlog = BacklogCharge(exchange.responseBudget, exchange.attributes.user)
         isProtobuf = WatchFrame.isUsed(exchange.representation, resource, exchange.schema)
-        transcoder = isProtobuf ? StoredProtobuf(resource, in: exchange.schema) : nil
+        switch exchange.representation.form {
+        case .metadata(let version), .metadataList(let version): metadataVersion = version
+        case .object, .table: metadataVersion = nil
+        }
+        transcoder = isProtobuf ? StoredProtobuf(resource, metadataVersion: metadataVersion, in: exchange.schema) : nil
         encodingKey = FeedEvent.EncodingKey(
             type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
             rows: exchange.rows, includesColumns: false)
@@ -119,6 +125,7 @@ final class HTTPWatchSink: WatchSink {
             }
             var json = object.tree(resource)
             if let revision { json["metadata", "resourceVersion"] = .string("\(revision)") }
+            if let metadataVersion { json = Renderer.partial(json, metadataVersion) }
             return WatchFrame.bytes(type.rawValue, json, exchange.schema)
         }
         var buffer = ByteBuffer()

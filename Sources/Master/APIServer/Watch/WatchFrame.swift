@@ -8,9 +8,14 @@ package enum WatchFrame {
     static let contentType = "application/vnd.kubernetes.protobuf;stream=watch"
     static let lengthBytes: Int = 4
 
-    /// Whether a watch of this form is sent as protobuf; Tables and metadata alone have no such form.
+    /// Whether a watch of this form is sent as protobuf; Tables have no such form.
     static func isUsed(_ representation: Representation, _ resource: ResourceSchema, _ schema: SchemaTable) -> Bool {
-        representation.encoding == .protobuf && representation.form == .object && schema.hasProtobuf(resource.kind)
+        guard representation.encoding == .protobuf else { return false }
+        switch representation.form {
+        case .object: return schema.hasProtobuf(resource.kind)
+        case .metadata, .metadataList: return true
+        case .table: return false
+        }
     }
 
     /// Encodes an event as a frame. An object that does not match its schema becomes an ERROR event instead.
