@@ -11,24 +11,27 @@ extension APIServer {
     func respondKubelet(_ exchange: Exchange, _ resource: ResourceSchema, _ subresourceSchema: SubresourceSchema) {
         let subresource = subresourceSchema.name
         run(exchange) { [self] () throws(StatusError) in
-            if subresource != "log" {
-                // A WebSocket begins with a GET, but a stream into a pod always needs the verb `create`.
-                try await requireCreatePermission(exchange)
-                try await admitConnect(exchange, resource, subresourceSchema)
+            if subresource == "log" { return try await connect(exchange, toPod: subresource) }
+            // A WebSocket begins with a GET, but a stream into a pod always needs the verb `create`.
+            try await requireCreatePermission(exchange)
+            try await admitConnect(exchange, resource, subresourceSchema) { (admitted) async throws(StatusError) in
+                try await connect(admitted, toPod: subresource)
             }
-            let view = try exchange.state.requireConfirmed().view()
-            let reader = objects.reader(view)
-            guard let pod = reader.get(.pods, namespace: exchange.path.scope, name: exchange.path.name) else {
-                throw Status.notFound(.pods, exchange.path.name)
-            }
-            let node = pod["spec", "nodeName"]?.string ?? ""
-            if subresource == "log" {
-                try await respondLog(
-                    exchange, pod, node: reader.get(.nodes, namespace: nil, name: node), nodeName: node)
-            } else {
-                try await respondStream(
-                    exchange, subresource, pod, node: reader.get(.nodes, namespace: nil, name: node), nodeName: node)
-            }
+        }
+    }
+
+    private func connect(_ exchange: Exchange, toPod subresource: String) async throws(StatusError) {
+        let view = try exchange.state.requireConfirmed().view()
+        let reader = objects.reader(view)
+        guard let pod = reader.get(.pods, namespace: exchange.path.scope, name: exchange.path.name) else {
+            throw Status.notFound(.pods, exchange.path.name)
+        }
+        let node = pod["spec", "nodeName"]?.string ?? ""
+        if subresource == "log" {
+            try await respondLog(exchange, pod, node: reader.get(.nodes, namespace: nil, name: node), nodeName: node)
+        } else {
+            try await respondStream(
+                exchange, subresource, pod, node: reader.get(.nodes, namespace: nil, name: node), nodeName: node)
         }
     }
 

@@ -14,32 +14,37 @@ extension APIServer {
                 throw Status.badRequest(
                     "invalid \(resource.singular) request \(Go.quote(exchange.path.name))")
             }
-            try await admitConnect(exchange, resource, subresource)
-            let view = try exchange.state.requireConfirmed().view()
-            var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(view))
-            // Only a kubelet has its own TLS settings. Exec and similar paths need the same right here as on the pod.
-            if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) {
-                try await requireCreatePermission(exchange)
+            try await admitConnect(exchange, resource, subresource) { (admitted) async throws(StatusError) in
+                try await proxy(admitted, to: name, resource)
             }
-            let path = exchange.path.path
-            // `rest` is the path after `proxy`, without trailing slashes. `prefix` below is the path up to `proxy`.
-            let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
-            let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
-            let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
-            let prefix = Self.escaped(String(decoding: path.utf8.dropLast(proxiedPath.utf8.count), as: UTF8.self))
-            // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
-            if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil,
-                ["GET", "HEAD"].contains(exchange.request.method)
-            {
-                return exchange.redirect(to: prefix + "/" + query)
-            }
-            backend.target = (proxiedPath.isEmpty ? "/" : Self.escaped(proxiedPath)) + query
-            backend.headers = ProxyHeaders.forBackend(exchange.request)
-            backend.headers.append(("x-forwarded-uri", prefix + Self.escaped(proxiedPath)))
-            backend.links = ProxyLinks(
-                prefix: prefix, server: backend.endpoint.authority, client: exchange.request.header("host") ?? "")
-            try await backends.forward(exchange, to: backend)
         }
+    }
+
+    private func proxy(_ exchange: Exchange, to name: ProxyName, _ resource: ResourceSchema) async throws(StatusError) {
+        let view = try exchange.state.requireConfirmed().view()
+        var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(view))
+        // Only a kubelet has its own TLS settings. Exec and similar paths need the same right here as on the pod.
+        if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) {
+            try await requireCreatePermission(exchange)
+        }
+        let path = exchange.path.path
+        // `rest` is the path after `proxy`, without trailing slashes. `prefix` below is the path up to `proxy`.
+        let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
+        let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
+        let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
+        let prefix = Self.escaped(String(decoding: path.utf8.dropLast(proxiedPath.utf8.count), as: UTF8.self))
+        // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
+        if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil,
+            ["GET", "HEAD"].contains(exchange.request.method)
+        {
+            return exchange.redirect(to: prefix + "/" + query)
+        }
+        backend.target = (proxiedPath.isEmpty ? "/" : Self.escaped(proxiedPath)) + query
+        backend.headers = ProxyHeaders.forBackend(exchange.request)
+        backend.headers.append(("x-forwarded-uri", prefix + Self.escaped(proxiedPath)))
+        backend.links = ProxyLinks(
+            prefix: prefix, server: backend.endpoint.authority, client: exchange.request.header("host") ?? "")
+        try await backends.forward(exchange, to: backend)
     }
 
     /// The path, percent-encoded.

@@ -202,7 +202,7 @@ extension APIServer {
         if removal.propagation == nil {
             call.warnings += [policy.kinds.behavior(call.gvr).defaultPropagationWarning].compactMap { $0 }
         }
-        let warnings = call.warnings
+        let warnings = call.warnings + deletion.warnings
         if call.resource.custom?.traits.webhook != nil {
             // The objects are already deleted, so a failing conversion webhook only turns the response into a Status.
             return await answerConvertedDeletions(exchange, call, deletion.result.objects, deletion.revision, warnings)

@@ -5,9 +5,11 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Throws when a webhook or policy refuses the connection.
+    /// Throws when a webhook or policy refuses the connection. Otherwise `connect` gets the exchange with their
+    /// warnings, which also go with its error.
     func admitConnect(
-        _ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema
+        _ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema,
+        then connect: (Exchange) async throws(StatusError) -> Void
     ) async throws(StatusError) {
         let call = WriteCall(
             state: try exchange.state.requireConfirmed(), attributes: exchange.attributes, resource: resource,
@@ -18,6 +20,13 @@ extension APIServer {
         if ConnectOptions.fields.contains(where: { outcome.object[$0] != options[$0] }) {
             throw Status.internalError(
                 "admission webhooks and policies cannot change the options of \(subresource.name)")
+        }
+        var admitted: Exchange = exchange
+        admitted.warnings += outcome.warnings
+        do throws(StatusError) { try await connect(admitted) } catch {
+            var failure: StatusError = error
+            failure.warnings += outcome.warnings
+            throw failure
         }
     }
 }

@@ -82,7 +82,7 @@ struct BackendDialer: Sendable {
         exchange.response.onClose { backendResponse.body.cancel() }
         let recordEnd = exchange.observer.streamStarted(exchange, status: backendResponse.status)
         defer { recordEnd() }
-        var headers = ProxyHeaders.forClient(backendResponse.headers)
+        var headers = ProxyHeaders.forClient(backendResponse.headers) + Exchange.warningHeaders(exchange.warnings)
         var pageRewriter = links.flatMap { PageRewriter(backendResponse, $0) }
         // In a redirect only the `Location` is rewritten, not the body.
         if let links, let index = headers.firstIndex(where: { $0.0 == "location" }) {

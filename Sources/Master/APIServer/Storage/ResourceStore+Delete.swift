@@ -115,7 +115,7 @@ extension ResourceStore {
     /// Deletes all objects that match; those already gone are skipped. Answers with the objects that it found.
     func deleteCollection(
         _ call: WriteCall, _ query: ListQuery, _ removal: Removal
-    ) async throws(StatusError) -> (result: ListScan.Result, revision: Revision) {
+    ) async throws(StatusError) -> (result: ListScan.Result, revision: Revision, warnings: [String]) {
         let freshness = try query.freshness(of: call.resource, in: call.namespace)
         let view = freshness == .linearizable ? call.state.view() : try await store.read(freshness).view
         var scan = ListScan(view, call.resource, call.namespace, query.filter)
@@ -131,41 +131,55 @@ extension ResourceStore {
             objectCall.consultation = Consultation()
             return objectCall
         }
-        if var error = await deleteAll(calls, removal) {
+        let outcome: Deletions = await deleteAll(calls, removal)
+        if var error = outcome.failure {
             // The other objects of the collection can still be deleted.
             error.isUnexecuted = false
+            error.warnings += outcome.warnings
             throw error
         }
-        return (page, view.revision)
+        return (page, view.revision, outcome.warnings)
     }
 
-    /// Deletes the objects concurrently. After the first error it starts no more deletions, and returns that error.
-    private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> StatusError? {
-        await withTaskGroup(of: StatusError?.self) { group in
+    /// The first error of some deletions, and as many of their warnings as a response can hold.
+    private struct Deletions: Sendable {
+        var failure: StatusError?
+        var warnings: [String] = []
+
+        mutating func add(_ other: Deletions) {
+            failure = failure ?? other.failure
+            if !other.warnings.isEmpty { warnings = WarningTexts.shortened(warnings + other.warnings) }
+        }
+    }
+
+    /// Deletes the objects concurrently. After the first error it starts no more deletions.
+    private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> Deletions {
+        await withTaskGroup(of: Deletions.self) { group in
             var pending = calls[...]
             for call in pending.prefix(Self.concurrentDeletionsMax) {
                 group.addTask { await self.deleteIfPresent(call, removal) }
             }
             pending = pending.dropFirst(Self.concurrentDeletionsMax)
-            var failure: StatusError?
+            var all = Deletions()
             while let outcome = await group.next() {
-                failure = failure ?? outcome
-                if failure == nil, !Task.isCancelled, let call = pending.popFirst() {
+                all.add(outcome)
+                if all.failure == nil, !Task.isCancelled, let call = pending.popFirst() {
                     group.addTask { await self.deleteIfPresent(call, removal) }
                 }
             }
-            return failure
-                ?? (pending.isEmpty ? nil : Status.timeout("the client disconnected before all objects were deleted"))
+            if all.failure == nil, !pending.isEmpty {
+                all.failure = Status.timeout("the client disconnected before all objects were deleted")
+            }
+            return all
         }
     }
 
-    /// Returns the error of a failed deletion; nil on success, or if the object is already gone.
-    private func deleteIfPresent(_ call: WriteCall, _ removal: Removal) async -> StatusError? {
+    /// An object that is already gone is no failure.
+    private func deleteIfPresent(_ call: WriteCall, _ removal: Removal) async -> Deletions {
         do throws(StatusError) {
-            _ = try await delete(call, removal)
-            return nil
+            return Deletions(warnings: try await delete(call, removal).warnings)
         } catch {
-            return error.isNotFound ? nil : error
+            return Deletions(failure: error.isNotFound ? nil : error)
         }
     }
 }
