@@ -26,8 +26,9 @@ package struct Reviews: Sendable {
     ) throws(StatusError) -> JSON? {
         switch (attributes.group, attributes.resource, attributes.subresource) {
         case ("", "serviceaccounts", "token"):
-            guard let parent else { throw Status.notFound(.serviceAccounts, attributes.name) }
+            // A node must not learn which accounts exist.
             try checkNodeRestriction(attributes, object, reader, now)
+            guard let parent else { throw Status.notFound(.serviceAccounts, attributes.name) }
             return try requests.issue(object, account: parent, reader: reader, now: now)
         case ("authentication.k8s.io", "tokenreviews", ""): return try tokenReview(object, reader, now)
         case ("authentication.k8s.io", "selfsubjectreviews", ""): return selfReview(attributes.user, now)

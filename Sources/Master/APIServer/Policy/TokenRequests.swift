@@ -33,16 +33,21 @@ struct TokenRequests: Sendable {
         return response(request, account, audiences, seconds, token, now: now)
     }
 
+    /// The warning for an answer whose token lives shorter than the request has asked for.
+    static func warnings(_ request: JSON, answer: JSON) -> [String] {
+        let requested: Int64 = request["spec", "expirationSeconds"]?.int ?? defaultSeconds
+        guard answer.kind == kind.kind, let granted = answer["spec", "expirationSeconds"]?.int, granted < requested
+        else { return [] }
+        return ["requested expiration of \(requested) seconds shortened to \(granted) seconds"]
+    }
+
     /// Compares name, namespace and uid in the request with the account, so that a request for a deleted account gets
     /// no token of a new one with the same name.
     private func validateIdentity(_ request: JSON, _ account: JSON) throws(StatusError) {
         var issues = Issues()
-        for (member, requested, actual) in [
-            ("name", request.name, account.name), ("namespace", request.namespace, account.namespace)
-        ] where !requested.isEmpty && requested != actual {
-            issues.invalid(
-                FieldPath("metadata")[member], .string(requested),
-                "must match the service account \(member) if specified")
+        try ResourceStore.checkNamespace(request, account.namespace)
+        if !request.name.isEmpty && request.name != account.name {
+            issues.invalid("metadata.name", .string(request.name), "must match the service account name if specified")
             try throwIfInvalid(issues, account.name)
         }
         if !request.uid.isEmpty && request.uid != account.uid {
@@ -147,7 +152,7 @@ struct TokenRequests: Sendable {
         [
             "kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1",
             "metadata": [
-                "name": .string(account.name), "namespace": .string(account.namespace), "uid": .string(Identity.uid()),
+                "name": .string(account.name), "namespace": .string(account.namespace), "uid": .string(account.uid),
                 "creationTimestamp": .string(Timestamp.text(now))
             ],
             "spec": [

@@ -22,11 +22,8 @@ extension ResourceStore {
         return try await commit(call) { (view) throws(StatusError) in
             let reader = reader(view)
             // The ServiceAccount of a token request; nil for a review.
-            var parent: JSON?
-            if !call.subresource.isEmpty {
-                parent = reader.get(call.gvr, namespace: call.namespace, name: call.name)
-                if parent == nil { throw Status.notFound(call.gvr, call.name) }
-            }
+            let parent: JSON? =
+                call.subresource.isEmpty ? nil : reader.get(call.gvr, namespace: call.namespace, name: call.name)
             let (unique, duplicates) = OwnerReferences.unique(object, verb: "create")
             let (posted, notes) = try admitPosted(call, .create, unique, view)
             let warnings: [String] = call.warnings + duplicates + notes.warnings
@@ -40,7 +37,8 @@ extension ResourceStore {
                 throw refusal
             }
             guard let answer else { throw Status.methodNotAllowed() }
-            return .answer(WriteOutcome(object: answer, warnings: warnings, isCreated: true), notes.annotations)
+            let all: [String] = warnings + TokenRequests.warnings(posted, answer: answer)
+            return .answer(WriteOutcome(object: answer, warnings: all, isCreated: true), notes.annotations)
         }
     }
 

@@ -170,9 +170,9 @@ struct BoundToken {
         for (member, resource, isNamespaced) in [
             ("pod", GroupVersionResource.pods, true), ("secret", .secrets, true), ("node", .nodes, false)
         ] {
-            guard let object = bound[member], let name = object["name"]?.string, let uid = object["uid"]?.string else {
-                continue
-            }
+            guard let object = bound[member], let name = object["name"]?.string else { continue }
+            // Only a pod's node lacks a UID, if it did not exist when the token was issued.
+            let uid: String = object["uid"]?.string ?? ""
             // A pod's token names the node only for information: it stays valid when the node is deleted.
             if member != "node" || bound["pod"] == nil {
                 try requireLiveObject(
@@ -180,7 +180,7 @@ struct BoundToken {
             }
             if member != "secret" {
                 user.extra["authentication.kubernetes.io/\(member)-name"] = [name]
-                user.extra["authentication.kubernetes.io/\(member)-uid"] = [uid]
+                if !uid.isEmpty { user.extra["authentication.kubernetes.io/\(member)-uid"] = [uid] }
             }
         }
         return user
