@@ -212,6 +212,11 @@ import Testing
         #expect(try refusal("n2", "disk") != nil)
         let volumeRead = Fixture.request(Fixture.node("n1"), "get", .persistentVolumes, name: "pv")
         #expect(try self.refusal(volumeRead, reader) == nil)
+        let target: JSON = ["iscsi": ["secretRef": ["name": "chap"]], "claimRef": owner]
+        reader.add(.persistentVolumes, ["metadata": ["name": "pv"], "spec": target])
+        #expect(try refusal("n1", "chap", in: "oracle") == nil)
+        #expect(try refusal("n1", "chap") != nil)
+        #expect(try refusal("n2", "chap", in: "oracle") != nil)
         // The volume belongs to another claim.
         owner["namespace"] = "other"
         share()

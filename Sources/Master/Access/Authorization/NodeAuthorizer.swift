@@ -134,7 +134,7 @@ extension NodeAuthorizer {
             default: use.references.claims.contains(name)
             }
         }
-        return isReferenced || (request.resource == "secrets" && isCSISecretOfUsedVolume(request, node, reader))
+        return isReferenced || (request.resource == "secrets" && isSecretOfUsedVolume(request, node, reader))
     }
 
     /// Whether a claim was generated from a template for a pod on this node. The pod's spec does not name such claims;
@@ -149,17 +149,32 @@ extension NodeAuthorizer {
         return pod.uid == owner["uid"]?.string && pod["spec", "nodeName"]?.string == node
     }
 
-    /// Whether the requested Secret is a CSI Secret of a PersistentVolume that a pod on the node uses. The kubelet
-    /// passes such Secrets to the driver.
-    private func isCSISecretOfUsedVolume(
+    /// Whether the requested Secret belongs to a PersistentVolume that a pod on the node uses, and is one that a
+    /// kubelet needs to mount it.
+    private func isSecretOfUsedVolume(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> Bool {
         usesVolume(node, reader) { volume in
-            ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"].contains { member in
-                let secret = volume["spec", "csi", member]
-                return secret?["name"]?.string == request.name && secret?["namespace"]?.string == request.namespace
-            }
+            Self.secrets(of: volume).contains { $0.name == request.name && $0.namespace == request.namespace }
         }
+    }
+
+    /// The in-tree sources take a Secret without a namespace from that of the claim.
+    private static func secrets(of volume: JSON) -> [(namespace: String?, name: String?)] {
+        let spec: JSON = volume["spec"] ?? .null
+        func orOfClaim(_ namespace: JSON?) -> String? {
+            namespace?.string?.isEmpty == false ? namespace?.string : spec["claimRef", "namespace"]?.string
+        }
+        var secrets: [(namespace: String?, name: String?)] = []
+        for member in ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"] {
+            secrets.append((spec["csi", member, "namespace"]?.string, spec["csi", member, "name"]?.string))
+        }
+        for source in ["iscsi", "flexVolume", "cinder", "cephfs", "rbd", "scaleIO", "storageos"] {
+            let reference: JSON? = spec[source, "secretRef"]
+            secrets.append((orOfClaim(reference?["namespace"]), reference?["name"]?.string))
+        }
+        secrets.append((orOfClaim(spec["azureFile", "secretNamespace"]), spec["azureFile", "secretName"]?.string))
+        return secrets
     }
 
     /// Whether a pod on the node uses a PersistentVolume for which `isWanted` holds.
