@@ -42,6 +42,8 @@ package struct Verdict: Sendable {
             credentialAnnotations = identification.annotations
             usedSecret = identification.usedSecret
             warnings = identification.warnings
+            // A refused impersonation leaves the request with its caller.
+            attributes.user = identification.user
             attributes.user = try access.impersonate(identification.user, credentials, for: request, reader: reader)
         } catch {
             refusal = error

@@ -98,6 +98,10 @@ import Testing
             "GET", "/api/v1/secrets", headers: ["Audit-ID: other", "Impersonate-User: bob"])
         let other = try await log.events("other").last
         #expect(other?["user", "username"] == "admin" && other?["impersonatedUser", "username"] == "bob")
+        _ = try log.server.curl(
+            "GET", "/api/v1/secrets", headers: ["Audit-ID: refused", "Impersonate-User: bob"], user: "jane-token")
+        let refused = try await log.events("refused").last
+        #expect(refused?["user", "username"] == "jane" && refused?["impersonatedUser"] == nil)
         try await log.stop()
     }
 

@@ -4,6 +4,8 @@ import APIServer
 import Foundation
 import NIOCore
 import NetHTTP
+import NetPKI
+import TestSupport
 import Testing
 
 /// Answers on paths of its own, beside the API server.
@@ -77,6 +79,26 @@ private struct Neighbour: HTTPService {
             #expect(try await log.events(name) == Self.expected(status), "\(name)")
         }
         await pod.server.stop(grace: .zero)
+        try await log.stop()
+    }
+
+    @Test func `an upgraded request is complete when its stream ends`() async throws {
+        let log = try await Recorded()
+        let server = log.bench.server
+        let spec = CertificateSpec(commonName: "admin", organizations: ["system:masters"], usages: [.client])
+        let admin = try TLSIdentity(try server.authority.issue(spec))
+        let tls = try ClientTLS(trustRootsPEM: server.authority.certificatePEM, identity: admin)
+        let http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: server.group)
+        var request = HTTPClientRequest(
+            method: "GET", endpoint: HTTPEndpoint(host: "127.0.0.1", port: server.port, isSecure: true),
+            target: "/api/v1/namespaces?watch=1")
+        request.headers.append(("audit-id", "socket"))
+        let socket = try await http.webSocket(request, protocols: [])
+        socket.onMessage { _, _ in }
+        #expect(try await log.events("socket") == Array(Self.expected(101).dropLast()))
+        socket.close()
+        try await eventually("the end is recorded") { try await log.events("socket") == Self.expected(101) }
+        await http.shutdown()
         try await log.stop()
     }
 

@@ -125,9 +125,13 @@ final class AuditTrail: Sendable {
         if isFirst { write(.complete) { _ in then() } } else { then() }
     }
 
-    /// Ends the trail when the response is complete, whichever handler sends it.
+    /// Ends the trail when the response is complete, whichever handler sends it. The response to an upgrade is
+    /// complete when its stream begins, so that trail is left to the end of the stream.
     func endOnClose(_ response: HTTPResponseWriter) {
-        response.onClose { [weak response] in self.end(status: response?.status) }
+        response.onClose { [weak response] in
+            let status: Int? = response?.status
+            if status != 101 { self.end(status: status) }
+        }
     }
 
     /// Keeps the request's body if the audit level includes it. Also keeps it for a create or update, because the
