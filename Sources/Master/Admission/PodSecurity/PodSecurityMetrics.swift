@@ -16,6 +16,8 @@ package final class PodSecurityMetrics: Sendable {
         exemptions = registry.counter(
             "pod_security_exemptions_total", help: "Pods and workloads that were exempt from Pod Security.",
             labels: ["request_operation", "resource", "subresource"])
+        // `rate` cannot see the first exemption of a series that begins with it.
+        for operation in ["create", "update"] { exemptions.add(0, [operation, "pod", ""]) }
     }
 
     func recordEvaluation(_ write: WriteRequest, _ levelVersion: PodSecurityLevelVersion, mode: String, isAllowed: Bool)
