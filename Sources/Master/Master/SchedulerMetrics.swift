@@ -3,7 +3,6 @@ import NetHTTP
 import Scheduler
 
 final class SchedulerMetrics: Sendable {
-    private static let profile = "default-scheduler"
     private let algorithmDuration: MetricFamily
     private let attemptDuration: MetricFamily
     private let schedulingDuration: MetricFamily
@@ -33,8 +32,8 @@ final class SchedulerMetrics: Sendable {
     func record(_ measure: SchedulerMeasure) {
         switch measure {
         case .algorithm(let time): algorithmDuration.observe(time / .seconds(1))
-        case .attempt(let result, let time):
-            attemptDuration.observe(time / .seconds(1), [Self.profile, result.rawValue])
+        case .attempt(let result, let time, let profile):
+            attemptDuration.observe(time / .seconds(1), [profile, result.rawValue])
         // Limit the number of label values by reporting more than 15 attempts as "15+".
         case .scheduled(let time, let count):
             schedulingDuration.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])

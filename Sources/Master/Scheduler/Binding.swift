@@ -134,7 +134,7 @@ struct Binding: Sendable {
             let condition: JSON = [
                 "type": "DisruptionTarget", "status": "True", "lastTransitionTime": .string(Timestamp.seconds(now)),
                 "reason": "PreemptionByScheduler",
-                "message": "default-scheduler: preempting to accommodate a higher priority pod"
+                "message": .string("\(pod.schedulerName): preempting to accommodate a higher priority pod")
             ]
             await ignoringErrors {
                 _ = try await client.patch(
@@ -147,7 +147,7 @@ struct Binding: Sendable {
             )
             recorder.record(
                 subject, reason: "Preempted", message: "Preempted by pod \(pod.uid) on node \(preemption.node)",
-                through: client)
+                component: pod.schedulerName, through: client)
         }
     }
 
@@ -159,6 +159,7 @@ struct Binding: Sendable {
     func recordEvent(warning: Bool = false, _ reason: String, _ message: String) {
         let subject = ObjectReference(
             apiVersion: "v1", kind: "Pod", namespace: pod.namespace, name: pod.name, uid: pod.uid, resourceVersion: "")
-        recorder.record(subject, warning: warning, reason: reason, message: message, through: client)
+        recorder.record(
+            subject, warning: warning, reason: reason, message: message, component: pod.schedulerName, through: client)
     }
 }

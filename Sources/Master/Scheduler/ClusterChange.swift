@@ -25,8 +25,10 @@ enum ClusterChange {
     func mayHelp(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {
         switch self {
         case .node(let old, let new): return nodeChange(old, new, mayHelp: pod)
-        // Removing a node may remove the emptiest topology domain, which lowers the skew of the others.
-        case .nodeRemoved: return pod.constraints?.spread.contains(where: \.isHard) ?? false
+        // Removing a node may remove the emptiest topology domain, which lowers the skew of the others. A pod that
+        // waits for that node must look for another.
+        case .nodeRemoved:
+            return !pod.nominatedNodeName.isEmpty || pod.constraints?.spread.contains(where: \.isHard) ?? false
         case .podRemoved(let other, let node): return removal(of: other, on: node, mayHelp: pod, namespaceLabels)
         case .podAdded(let other):
             guard let constraints = pod.constraints else { return false }
@@ -56,6 +58,8 @@ enum ClusterChange {
         of other: SchedulingPod, on node: NodeState, mayHelp pod: SchedulingPod,
         _ namespaceLabels: [String: [String: String]]
     ) -> Bool {
+        // Its last victim is gone. If another pod has taken the room, the pod must look for new victims.
+        if pod.nominatedNodeName == node.view.name, !node.pods.values.contains(where: \.isPreempted) { return true }
         if let constraints = pod.constraints {
             if constraints.antiAffinity.contains(where: { $0.matches(other, namespaceLabels) }) { return true }
             if constraints.isSpreadAffected(by: other, in: pod.namespace) { return true }

@@ -324,7 +324,7 @@ extension SchedulerLoop {
         var result = SchedulerMeasure.Result.error
         if case .refuse = attempt.decision { result = .unschedulable }
         if case .bind = attempt.decision, case .done = outcome { result = .scheduled }
-        options.measure(.attempt(result, .now - start))
+        options.measure(.attempt(result, .now - start, profile: attempt.pod.schedulerName))
     }
 
     /// Reserves the pod's devices, binds its volumes and then binds the pod. The first two steps may take minutes, so

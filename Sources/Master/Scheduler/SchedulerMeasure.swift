@@ -6,7 +6,7 @@ package enum SchedulerMeasure: Sendable {
     /// The duration of the search for a node.
     case algorithm(Duration)
     /// The result and duration of a scheduling attempt, from the start of its search to the end of its writes.
-    case attempt(Result, Duration)
+    case attempt(Result, Duration, profile: String)
     /// A pod was scheduled: its total waiting time and its number of attempts.
     case scheduled(after: Duration, attempts: Int)
     /// The time spent waiting for a pod's PersistentVolumeClaims to be bound.

@@ -34,7 +34,8 @@ final class LoopsCluster: Sendable {
     /// machine. The controllers see changes of pods `lag` after they happened.
     init(
         podRange: String = "10.244.0.0/16", graceMilliseconds: Int64 = 60_000, lag: Duration = .zero,
-        authority: Controllers.CertificateAuthority? = nil, cloud: (any CloudProvider)? = nil
+        authority: Controllers.CertificateAuthority? = nil, cloud: (any CloudProvider)? = nil,
+        profiles: SchedulerConfiguration = SchedulerConfiguration()
     ) async throws {
         directory = NSTemporaryDirectory() + "tern-loops-\(UInt32.random(in: 0...UInt32.max))"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -65,7 +66,9 @@ final class LoopsCluster: Sendable {
         options.nodeLifecycle.gracePeriodMilliseconds = graceMilliseconds
         options.nodeLifecycle.monitorPeriodMilliseconds = 200
         controllers = ControllerGroup(client: LaggingClient(base: client, lag: lag), options: options)
-        scheduler = SchedulerLoop(client: client, options: SchedulerOptions(identity: "m1"))
+        var scheduling = SchedulerOptions(identity: "m1")
+        scheduling.configuration = profiles
+        scheduler = SchedulerLoop(client: client, options: scheduling)
         controllers.start()
         scheduler.start()
         activate()

@@ -115,6 +115,19 @@ struct NominationTests {
         #expect(next(&core, now: 1000) == "vip -> w1")
     }
 
+    @Test(arguments: [false, true])
+    func `a nominated pod is tried again when its victim or its node is gone`(losesNode: Bool) {
+        var core = SchedulerCore()
+        core.apply(node: SchedulingNode(node("w1", cpu: "4")), now: 0)
+        core.apply(pod: SchedulingPod(pod("victim", on: "w1", cpu: "2")), now: 0)
+        core.apply(pod: SchedulingPod(pod("first", on: "w1", cpu: "2", priority: 20)), now: 0)
+        core.apply(pod: SchedulingPod(nominated("vip", cpu: "4", priority: 10)), now: 0)
+        #expect(next(&core) == "vip refused")
+        #expect(next(&core, now: 2000) == nil)
+        if losesNode { core.removeNode("w1", now: 2000) } else { core.removePod("default/victim", now: 2000) }
+        #expect(next(&core, now: 4000) == "vip refused")
+    }
+
     @Test func `a pod of higher priority takes the room of a nominated one`() {
         var core = SchedulerCore()
         core.apply(node: SchedulingNode(node("w1", cpu: "4")), now: 0)

@@ -1,5 +1,5 @@
-// The scheduler's volume filter (VolumeBinding and VolumeRestrictions in kube-scheduler). The node must reach the pod's
-// bound volumes, and volumes for its unbound claims must be available there. No I/O.
+// The scheduler's volume filter (VolumeBinding, VolumeRestrictions and VolumeZone in kube-scheduler). The node must
+// reach the pod's bound volumes, and volumes for its unbound claims must be available there. No I/O.
 
 import API
 
@@ -26,6 +26,7 @@ package struct PodClaim: Sendable, Hashable {
 
 extension Refusal {
     static let volumeAffinity = Refusal("node(s) didn't match PersistentVolume's node affinity", isUnresolvable: true)
+    static let volumeZone: Refusal = Refusal("node(s) had no available volume zone", isUnresolvable: true)
     static let noVolume = Refusal("node(s) didn't find available persistent volumes to bind", isUnresolvable: true)
     static let noCapacity = Refusal("node(s) did not have enough free storage", isUnresolvable: true)
     static let volumeCount = Refusal("node(s) exceed max volume count")
@@ -85,7 +86,11 @@ struct VolumeFilter: Sendable {
         } else if podClaim.isOwnedByPod && claim.ownerUID != pod.uid {
             problem = "PVC \(podClaim.key) was not created for pod \(pod.key) (pod is not owner)"
         } else if claim.isBound {
-            if let volume = inventory.volumes[claim.volumeName] { boundVolumes.append(volume) }
+            if let volume = inventory.volumes[claim.volumeName] {
+                boundVolumes.append(volume)
+            } else {
+                problem = "persistentvolume \(Go.quote(claim.volumeName)) not found"
+            }
         } else if let storageClass = inventory.classes[claim.className], storageClass.waitsForFirstConsumer,
             claim.volumeName.isEmpty
         {
@@ -112,6 +117,7 @@ struct VolumeFilter: Sendable {
         if usersByClaim.values.contains(where: { $0 > 0 }) { return .volumeInUse }
         if exceedsLimit(of: state) { return .volumeCount }
         if !boundVolumes.allSatisfy({ $0.isReachable(from: node) }) { return .volumeAffinity }
+        if !boundVolumes.allSatisfy({ $0.isInZone(of: node) }) { return .volumeZone }
         var hasCapacity = true
         for (unbound, choice) in zip(unboundClaims, choices(on: node)) {
             // An earlier decision may have set the claim's `selected-node` annotation.

@@ -29,6 +29,7 @@ package final class SchedulingPod: Sendable {
     /// The pod's `spec.nodeName`; empty until the pod is bound.
     package let nodeName: String
     package let nominatedNodeName: String
+    let schedulerName: String
     /// The profile that the pod's `schedulerName` names; nil if another scheduler places it.
     let scheduler: SchedulerProfile?
     package let priority: Int64
@@ -76,7 +77,8 @@ package final class SchedulingPod: Sendable {
         labels = json.labels
         nodeName = spec["nodeName"]?.string ?? ""
         nominatedNodeName = json["status", "nominatedNodeName"]?.string ?? ""
-        scheduler = configuration.profiles[spec["schedulerName"]?.string ?? SchedulerConfiguration.defaultName]
+        schedulerName = spec["schedulerName"]?.string ?? SchedulerConfiguration.defaultName
+        scheduler = configuration.profiles[schedulerName]
         priority = spec["priority"]?.int ?? 0
         mayPreempt = spec["preemptionPolicy"]?.string != "Never"
         requests = Resources(PodResources.occupiedAmounts(json), pods: 1)

@@ -87,6 +87,24 @@ package struct SchedulingVolume: Sendable, Hashable {
         nodeTerms?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true
     }
 
+    /// Each label for a zone or region, with its successor.
+    private static let zoneLabels: [String: String] = [
+        "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
+        "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
+        "topology.kubernetes.io/zone": "topology.kubernetes.io/zone",
+        "topology.kubernetes.io/region": "topology.kubernetes.io/region"
+    ]
+
+    /// Whether the node is in the zones and regions that the volume's labels name, separated by `__`. A node without
+    /// any such label is in all of them.
+    func isInZone(of node: SchedulingNode) -> Bool {
+        guard !labels.isEmpty, Self.zoneLabels.keys.contains(where: { node.labels[$0] != nil }) else { return true }
+        return Self.zoneLabels.allSatisfy { key, successor in
+            guard let zones = labels[key]?.split(separator: "__"), !zones.isEmpty else { return true }
+            return (node.labels[key] ?? node.labels[successor]).map { zones.contains($0[...]) } ?? false
+        }
+    }
+
     /// Whether this volume can be bound to the claim, whose `namespace/name` is `key`.
     func canBind(_ claim: SchedulingClaim, _ key: String) -> Bool {
         guard capacity >= claim.storage, claim.accessModes.isSubset(of: accessModes), volumeMode == claim.volumeMode,
