@@ -29,6 +29,8 @@ package final class WorkerNode: Sendable {
     /// The local TCP load balancer through which this worker and its pods reach a healthy master.
     private let balancer: Balancer
     private let client: RESTClient
+    /// The client of the parts that record events.
+    private var patientClient: PatientEventClient { PatientEventClient(client) }
     /// A separate client on `urgentLoop`, used only for heartbeats and the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
@@ -129,7 +131,7 @@ package final class WorkerNode: Sendable {
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.isInHostNamespaces { try MachineSettings().apply(configuration.machineSettings, logger) }
         try externalNetworking.removeOwnSetup()
-        try upkeep.begin(client)
+        try upkeep.begin(patientClient)
         try announcer?.start()
         if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
@@ -243,7 +245,7 @@ package final class WorkerNode: Sendable {
     private func makeCertificateRotation(_ metrics: MetricsRegistry) -> CertificateRotation {
         CertificateRotation(
             node: configuration.name, addresses: configuration.network.nodeAddresses.map(\.description),
-            files: configuration.files, client: client,
+            files: configuration.files, client: patientClient,
             clientTLS: clientTLS, servingTLS: servingTLS, metrics: metrics, logger: logger)
     }
 
@@ -257,7 +259,8 @@ package final class WorkerNode: Sendable {
         let containerd = Containerd(
             dataDirectory: configuration.dataDirectory, logFile: "\(configuration.dataDirectory)/containerd.log",
             proxy: configuration.pullProxy)
-        return ContainerdKeeper(containerd, node: configuration.name, client: client, group: group, logger: logger)
+        return ContainerdKeeper(
+            containerd, node: configuration.name, client: patientClient, group: group, logger: logger)
     }
 
     private func makeKubelet(_ containerd: ContainerdKeeper?) async throws -> Kubelet {
@@ -318,7 +321,7 @@ package final class WorkerNode: Sendable {
         // The reason why the node's network is not ready, or nil. With an external network, `network` is not asked.
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
         return try Kubelet(
-            configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
+            configuration: settings, client: patientClient, runtime: runtime, group: group, logger: logger,
             metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,
             trials: { [board] in board.report }, onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },

@@ -339,6 +339,10 @@ extension PodExecutor {
         -> PodOutcome
     {
         recordEvent(context, name, isWarning: false, "Killing", Self.killMessage(reason, name))
+        // The event may never arrive, since probes often fail while the node is cut off.
+        if case .unhealthy = reason {
+            logger.notice("pod \(context.pod.namespace)/\(context.pod.name): \(Self.killMessage(reason, name))")
+        }
         let startedAt = Clock.steady()
         if reason != .podEndsAfterHook { _ = await runPreStopHook(name, id, graceSeconds, context) }
         let elapsedSeconds = (Clock.steady() &- startedAt) / .second
