@@ -264,12 +264,14 @@ package final class KubeletLoop: Sendable {
         state.polledAt = now
         let epochs = state.pods.epochs
         Task { [executor, sender] in
+            let startedAt = Clock.steady()
             do throws(RuntimeError) {
-                let startedAt = Clock.steady()
                 let seen = try await executor.poll()
                 executor.operationMetrics.recordPoll(since: startedAt)
                 await sender.deliver(.polled(seen, epochs: epochs))
             } catch {
+                // Alerts on slow polls must see those that have timed out.
+                executor.operationMetrics.recordPoll(since: startedAt)
                 await sender.deliver(.pollFailed(error.rpcDescription))
             }
         }
