@@ -1,4 +1,4 @@
-// Which writes are planned on their connection's event loop.
+// Which requests stay on their connection's event loop, and when a loop counts as hanging.
 import API
 import APIServer
 import Admission
@@ -21,6 +21,37 @@ import Testing
             method: "PATCH", target: url, path: url, headers: ["content-type": type.rawValue],
             body: ByteBuffer(string: body))
         return WritePlacement.staysOnLoop(request, path, server.replica.view(), writes: writes)
+    }
+
+    @Test func `a list of few large objects leaves the loop`() async throws {
+        let server = try await TestServer()
+        func add(_ name: String, bytes: Int) async throws {
+            let data: JSON = ["k": .string(String(repeating: "x", count: bytes))]
+            let map: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": .string(name)], "data": data]
+            _ = try await server.client.create(.configMaps, namespace: "default", map)
+        }
+        func isLong(page: Int? = nil) -> Bool {
+            let range = KeyRange.prefix(Key(StoreKey.prefix(.configMaps, namespace: "default")))
+            return ListScan.isLong(range, of: server.replica.view(), page: page)
+        }
+        try await add("a", bytes: 10)
+        try await add("b", bytes: 600_000)
+        #expect(!isLong())
+        try await add("c", bytes: 600_000)
+        #expect(isLong())
+        #expect(isLong(page: 3))
+        #expect(!isLong(page: 2))
+        await server.stop()
+    }
+
+    @Test func `a thread that is busy for some seconds does not hang`() {
+        var pulses = ThreadPulses(threads: 2, now: 0)
+        pulses.note(thread: 0, now: 9000)
+        #expect(!pulses.hasHangingThread(now: 9000))
+        pulses.note(thread: 0, now: 10_000)
+        #expect(pulses.hasHangingThread(now: 10_000))
+        pulses.note(thread: 1, now: 10_100)
+        #expect(!pulses.hasHangingThread(now: 10_100))
     }
 
     @Test func `only a small write of a small object stays on the loop`() async throws {

@@ -1,6 +1,7 @@
 // Keeps the file of `AddressOffer` current while the cluster has a shared address. systemd starts `tern address` when
 // the file appears. Its report shows whether this machine could take the address.
 import API
+import APIServer
 import Health
 import KVReplica
 import Logging
@@ -11,7 +12,9 @@ import System
 
 final class AddressOfferer: Sendable {
     private struct State {
-        var timer: RepeatedTask?
+        var timers: [RepeatedTask] = []
+        var pulses: ThreadPulses = ThreadPulses(threads: 0, now: 0)
+        var nextOffer: Int = 0
         var isOffered: Bool = false
         var lastError: String?
         /// The address of the latest offer, and when it was first offered.
@@ -29,25 +32,43 @@ final class AddressOfferer: Sendable {
         self.logger = logger
     }
 
-    /// The timer is on a thread that serves the API, so the offer ends if that one hangs.
-    func start(_ replica: Replica, _ serving: ServingCertificate, _ keys: KeyCheck, on eventLoop: any EventLoop) {
+    /// Any thread that serves the API renews the offer, so one long request does not move the address. The offer ends
+    /// when all of them stand still, or when one of them hangs.
+    func start(_ replica: Replica, _ serving: ServingCertificate, _ keys: KeyCheck, on group: any EventLoopGroup) {
         guard path != nil else { return }
+        let loops: [any EventLoop] = Array(group.makeIterator())
         state.withLock { state in
-            state.timer = eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(200)) { [self] _ in
-                let offer: AddressOffer? = serving.names.sharedAddress.map { address in
-                    let hasLeader: Bool = replica.leaderlessSince.map { .now - $0 < .seconds(1) } ?? true
-                    let serves: Bool = hasLeader && replica.hasJoined && !replica.isTrailing && keys.problem == nil
-                    return AddressOffer(address, end: serves ? monotonicMilliseconds() + AddressOffer.milliseconds : 0)
+            state.pulses = ThreadPulses(threads: loops.count, now: monotonicMilliseconds())
+            state.timers = loops.enumerated().map { thread, loop in
+                loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(200)) { [self] _ in
+                    renew(on: thread, replica, serving, keys)
                 }
-                self.state.withLock { if $0.timer != nil { publish(offer, &$0) } }
             }
         }
+    }
+
+    private func renew(on thread: Int, _ replica: Replica, _ serving: ServingCertificate, _ keys: KeyCheck) {
+        let now: Int = monotonicMilliseconds()
+        let (isDue, hangs): (Bool, Bool) = state.withLock { state in
+            state.pulses.note(thread: thread, now: now)
+            let isDue: Bool = now >= state.nextOffer
+            if isDue { state.nextOffer = now + 150 }
+            return (isDue, state.pulses.hasHangingThread(now: now))
+        }
+        guard isDue else { return }
+        let offer: AddressOffer? = serving.names.sharedAddress.map { address in
+            let hasLeader: Bool = replica.leaderlessSince.map { .now - $0 < .seconds(1) } ?? true
+            let serves: Bool = !hangs && hasLeader && replica.hasJoined && !replica.isTrailing && keys.problem == nil
+            return AddressOffer(address, end: serves ? now + AddressOffer.milliseconds : 0)
+        }
+        state.withLock { if !$0.timers.isEmpty { publish(offer, &$0) } }
     }
 
     /// Returns when another master has had the time to take the address.
     func withdraw() async {
         let wasOffered: Bool = state.withLock { state in
-            state.timer.take()?.cancel()
+            for timer in state.timers { timer.cancel() }
+            state.timers = []
             defer { publish(nil, &state) }
             return state.isOffered
         }

@@ -183,7 +183,7 @@ package final class MasterNode: Sendable {
         logger.info("master started", metadata: ["name": "\(configuration.name)", "port": "\(port)"])
         if configuration.isInSafeMode { logger.warning("safe mode: no controllers, scheduler, webhooks or policies") }
         watchdog.start()
-        offerer.start(replica, serving, keyCheck, on: group.next())
+        offerer.start(replica, serving, keyCheck, on: group)
         trials.start()
         leaderTasks.prepare()
         recordUpdater.start()

@@ -6,8 +6,9 @@ import KVCore
 import Objects
 
 /// One list over one view.
-struct ListScan {
+package struct ListScan {
     private static let shortObjectsMax = 100
+    private static let shortBytesMax: Int = 1 << 20
 
     let view: KVView
     let resource: ResourceSchema
@@ -42,10 +43,25 @@ struct ListScan {
         return range
     }
 
-    /// Whether the scan may have to read many objects. A signature finds the pods of one node quickly.
+    /// Whether the scan may have to read many objects or bytes. A signature finds the pods of one node quickly.
     var mayBeLong: Bool {
-        let isSmallPage = filter.isEverything && (1...Self.shortObjectsMax).contains(limit)
-        return !isSmallPage && filter.onlyNode == nil && view.count(range) > Self.shortObjectsMax
+        if filter.onlyNode != nil { return false }
+        let isSmallPage: Bool = filter.isEverything && (1...Self.shortObjectsMax).contains(limit)
+        return Self.isLong(range, of: view, page: isSmallPage ? limit : nil)
+    }
+
+    /// Whether the range, or its first `page` objects, are too much for an event loop. A few large objects, such as
+    /// CustomResourceDefinitions, take as long as thousands of small ones.
+    package static func isLong(_ range: KeyRange, of view: KVView, page: Int?) -> Bool {
+        if page == nil, view.count(range) > shortObjectsMax { return true }
+        var (left, bytes): (Int, Int) = (page ?? shortObjectsMax, 0)
+        view.forEachStored(range) { record in
+            left -= 1
+            let object: StoredObject? = record.isEncrypted ? nil : StoredObject(record.value, revision: .zero)
+            bytes += object?.textBytes ?? record.value.count
+            return left > 0 && bytes <= shortBytesMax
+        }
+        return bytes > shortBytesMax
     }
 
     /// The result of a scan.
