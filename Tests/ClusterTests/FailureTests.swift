@@ -41,6 +41,19 @@ extension ClusterTests {
         }
     }
 
+    @Test func `a master that restarts in order leaves the endpoints of the API, and returns`() async throws {
+        let cluster = try cluster()
+        for master in ["m1", "m2", "m3"] {
+            try await cluster.eventually("all are endpoints") { try self.listedMasters() == [3, 3] }
+            let version = try cluster.json("endpointslice", "kubernetes", "-n", "default").resourceVersion
+            try cluster.tern("restart", master)
+            try await cluster.eventually("the list has changed") {
+                try cluster.json("endpointslice", "kubernetes", "-n", "default").resourceVersion != version
+            }
+        }
+        try await cluster.eventually("all are endpoints again") { try self.listedMasters() == [3, 3] }
+    }
+
     /// The number of addresses in the Endpoints and in the EndpointSlice of the Service `kubernetes`.
     private func listedMasters() throws -> [Int] {
         let cluster = try cluster()

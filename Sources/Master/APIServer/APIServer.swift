@@ -178,9 +178,12 @@ package final class APIServer: HTTPService {
     /// Ends the watches of clients, which resume them from their last revision on another connection.
     package func dismissClients() { feed.dismissClients() }
 
+    /// Makes `/readyz` fail, while everything is still served.
+    package func announceShutdown() { draining.store(true, ordering: .releasing) }
+
     /// Starts a graceful shutdown: `/readyz` fails and watches end, but requests in flight are answered.
     package func drain() {
-        draining.store(true, ordering: .releasing)
+        announceShutdown()
         flowControl?.end()
         remoteAPIs.end()
         feed.stop()

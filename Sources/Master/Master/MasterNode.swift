@@ -217,8 +217,16 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Transfers leadership, waits for the requests in flight, and closes the store.
+    /// Leaves the Service `kubernetes`, transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
+        server.announceShutdown()
+        let settings = Bootstrap.Configuration(
+            apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
+        let client: InProcessClient = server.client()
+        await EndpointPublisher(
+            bootstrap: Bootstrap(client: client, configuration: settings), client: client,
+            serviceAddress: configuration.serviceAddress, replica: replica, peers: peers, logger: logger
+        ).leave()
         // Connections through the shared address must end while this machine still has it.
         server.drain()
         if serving.names.sharedAddress != nil { http.dismissClients() }

@@ -17,6 +17,8 @@ struct EndpointPublisher: Sendable {
     private static let roundsPerRepair: Int = 5
     /// A master with a stuck controller still answers requests. Earlier releases also fail on a full store.
     private static let probeTarget: String = "/readyz?exclude=storage-space&exclude=loops"
+    /// The time that proxies get to see a shorter list.
+    private static let farewell: Duration = .seconds(1)
 
     let bootstrap: Bootstrap
     let client: any ObjectClient
@@ -63,6 +65,23 @@ struct EndpointPublisher: Sendable {
         }
     }
 
+    /// Takes this master, which is about to stop, off the list, and waits for the proxies to follow. The others are
+    /// probed, since one that has just restarted may not be listed again yet.
+    func leave() async {
+        let others: [ReplicaMember] = candidates.filter { $0.id != replica.configuration.id }
+        guard others.count < candidates.count else { return }
+        let ready: [String] = await probe(others, timeout: .milliseconds(500)).filter { $0.value == .ready }.map(\.key)
+        guard !ready.isEmpty else { return }
+        // The write may wait for an election, which must not hold up the stop.
+        let write: Task<Void, Never> = Task {
+            do throws(StatusError) { try await bootstrap.publish(masters: ready.sorted()) } catch {
+                logger.warning("this master stops as an endpoint of the Service kubernetes: \(error)")
+            }
+        }
+        defer { write.cancel() }
+        do { try await Task.sleep(for: Self.farewell) } catch { return }
+    }
+
     /// Whether these are the addresses of all candidates, and the store has a link to each.
     private func areAllLinked(_ addresses: [String]) -> Bool {
         let members: [ReplicaMember] = candidates
@@ -90,9 +109,11 @@ struct EndpointPublisher: Sendable {
         }
     }
 
-    private func probe(_ members: [ReplicaMember]) async -> [String: ServingMasters.Probe] {
+    private func probe(
+        _ members: [ReplicaMember], timeout: TimeAmount = EndpointPublisher.timeout
+    ) async -> [String: ServingMasters.Probe] {
         await withTaskGroup(of: (String, ServingMasters.Probe).self) { group in
-            for member in members { group.addTask { (member.host, await probe(member)) } }
+            for member in members { group.addTask { (member.host, await probe(member, timeout)) } }
             var probes: [String: ServingMasters.Probe] = [:]
             for await (address, probe) in group { probes[address] = probe }
             return probes
@@ -100,9 +121,10 @@ struct EndpointPublisher: Sendable {
     }
 
     /// A refusal of this caller, such as 403 or 429, also shows that the master serves.
-    private func probe(_ member: ReplicaMember) async -> ServingMasters.Probe {
-        if let code = await peers.statusCode(of: member, Self.probeTarget, timeout: Self.timeout) {
-            return code < 500 ? .ready : .unready
+    private func probe(_ member: ReplicaMember, _ timeout: TimeAmount) async -> ServingMasters.Probe {
+        if let code = await peers.statusCode(of: member, Self.probeTarget, timeout: timeout) {
+            if code < 500 { return .ready }
+            return await peers.statusCode(of: member, "/readyz/shutdown", timeout: timeout) == 500 ? .gone : .unready
         }
         return replica.metrics.peer(member.id)?.isLinked == false ? .gone : .unready
     }
