@@ -45,6 +45,11 @@ struct EndpointPublisher: Sendable {
                 if isShutOut, let own = candidates.first(where: { $0.id == replica.configuration.id }) {
                     probes[own.host] = .unready
                 }
+                // A master that has taken itself off the list returns only after a later probe, since this one may be
+                // older than its stop.
+                let stored: [String] = try await storedMasters().addresses
+                for address in current.addresses where !stored.contains(address) { probes[address]? = .gone }
+                if stored != published { published = nil }
                 current.record(probes)
                 ready = probes.filter { $0.value == .ready }.keys.sorted()
                 guard !Task.isCancelled else { return }
