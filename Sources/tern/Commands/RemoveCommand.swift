@@ -145,7 +145,10 @@ struct RemoveCommand: AsyncParsableCommand {
     }
 
     static func lostDiskAdvice(_ name: String, wasMaster: Bool) -> String {
-        let keys: String = wasMaster ? "each key of 'tern keys', and the Secrets" : "the key 'cluster' of 'tern keys'"
+        let all: String = "each key of 'tern keys', and the Secrets"
+        // After a restore, the cluster no longer knows which of its nodes were masters.
+        let keys: String =
+            wasMaster ? all : "the key 'cluster' of 'tern keys'.\nIf it ever was a master, replace \(all)"
         return """
             Its disk still opens the cluster. If you get it back, run there:
               tern stop && tern remove \(name) --local
