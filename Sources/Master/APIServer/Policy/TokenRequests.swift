@@ -41,11 +41,10 @@ struct TokenRequests: Sendable {
         return ["requested expiration of \(requested) seconds shortened to \(granted) seconds"]
     }
 
-    /// Compares name, namespace and uid in the request with the account, so that a request for a deleted account gets
+    /// Compares name and uid in the request with the account, so that a request for a deleted account gets
     /// no token of a new one with the same name.
     private func validateIdentity(_ request: JSON, _ account: JSON) throws(StatusError) {
         var issues = Issues()
-        try ResourceStore.checkNamespace(request, account.namespace)
         if !request.name.isEmpty && request.name != account.name {
             issues.invalid("metadata.name", .string(request.name), "must match the service account name if specified")
             try throwIfInvalid(issues, account.name)

@@ -11,7 +11,9 @@ extension ResourceStore {
         switch (call.gvr.group, call.gvr.resource, subresource) {
         case ("", "pods", "binding"): return try await bind(call, object)
         case ("", "pods", "eviction"): return try await evict(call, object)
-        default: return try await postVirtual(call, object)
+        default:
+            try Self.checkNamespace(object, call.namespace)
+            return try await postVirtual(call, object)
         }
     }
 
