@@ -48,17 +48,15 @@ struct VolumeLimitTests {
         #expect(message.contains("1 node(s) exceed max volume count"))
     }
 
-    @Test func `a bound volume must exist, and be in the node's zone`() {
+    @Test func `a bound volume must be in the node's zone`() {
         let (zone, oldZone) = ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone")
-        func refusal(volume: (key: String, zones: String)?, nodeZone: String?) -> String? {
+        func refusal(volume: (key: String, zones: String), nodeZone: String?) -> String? {
             var (snapshot, w1, chance) = (snapshot(limit: 9), node("w1"), NoChance())
             w1["metadata", "labels", zone] = nodeZone.map { .string($0) }
             snapshot.set(SchedulingNode(w1))
-            snapshot.storage.volumes["v1"] = volume.map { key, zones in
-                var json: JSON = [:]
-                json["metadata", "labels", key] = .string(zones)
-                return SchedulingVolume(json)
-            }
+            var json: JSON = [:]
+            json["metadata", "labels", volume.key] = .string(volume.zones)
+            snapshot.storage.volumes["v1"] = SchedulingVolume(json)
             let decision = Decider.decide(SchedulingPod(user("new", "c1")), snapshot, using: &chance)
             if case .refuse(let message, _) = decision { return message }
             return nil
@@ -67,7 +65,6 @@ struct VolumeLimitTests {
         #expect(refusal(volume: (oldZone, "a"), nodeZone: "a") == nil)
         #expect(refusal(volume: (zone, "a"), nodeZone: nil) == nil)
         #expect(refusal(volume: (zone, "a"), nodeZone: "b")?.contains("had no available volume zone") == true)
-        #expect(refusal(volume: nil, nodeZone: nil)?.contains(#"persistentvolume "v1" not found"#) == true)
     }
 
     @Test func `a volume that the node has, and one without a limit, take no place`() {

@@ -73,6 +73,19 @@ struct WakingTests {
         #expect(next(&core, now: 20_000) == "a refused")
     }
 
+    @Test func `a pod waits for the volume that its claim is bound to`() {
+        var core = core([node("w1")])
+        let claim: JSON = [
+            "metadata": ["annotations": ["pv.kubernetes.io/bind-completed": "yes"]], "spec": ["volumeName": "v"]
+        ]
+        core.apply(claim: "default/data", SchedulingClaim(claim), now: 0)
+        let spec: JSON = ["volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "data"]]]]
+        core.apply(pod: SchedulingPod(pod("a", spec: spec)), now: 0)
+        #expect(next(&core) == "a refused")
+        core.apply(volume: "v", SchedulingVolume(["metadata": ["name": "v"]]), now: 20_000)
+        #expect(next(&core, now: 20_000) == "a -> w1")
+    }
+
     @Test func `a label that a placed pod gets wakes the pod that waits for such a neighbour`() {
         let near: JSON = [
             "labelSelector": ["matchLabels": ["app": "db"]], "topologyKey": "kubernetes.io/hostname"
