@@ -141,14 +141,16 @@ extension ResourceStore {
         return (page, view.revision, outcome.warnings)
     }
 
-    /// The first error of some deletions, and as many of their warnings as a response can hold.
+    /// The first error of some deletions, and their first 64 different warnings.
     private struct Deletions: Sendable {
         var failure: StatusError?
         var warnings: [String] = []
 
         mutating func add(_ other: Deletions) {
             failure = failure ?? other.failure
-            if !other.warnings.isEmpty { warnings = WarningTexts.shortened(warnings + other.warnings) }
+            for warning in other.warnings where warnings.count < 64 && !warnings.contains(warning) {
+                warnings.append(warning)
+            }
         }
     }
 
