@@ -1,4 +1,4 @@
-// What the answer to a TokenRequest holds beside the token, and whom the token then names.
+// These tests check the metadata and warnings of an answer to a TokenRequest, and the node that its token names.
 import API
 import APIServer
 import Testing
