@@ -141,6 +141,17 @@ struct FaultMatrixTests {
         #expect(Verdict(told: observer.verdict, seeing: look, now: Scene.start).labels == ["two-histories m3"])
     }
 
+    @Test func `a lost master that runs pods is to be replaced, and its Node is not to be deleted`() {
+        var (observer, scene) = (Observer(), Scene(nodes: ["m3", "w1", "w2"]))
+        scene.kill("m3")
+        for node in ["m3", "w1"] { scene.set("Ready", "Unknown", on: node) }
+        observer.watch(scene, seconds: 30)
+        #expect(observer.verdict.labels == ["master-down m3", "node-down m3", "node-down w1"])
+        for finding in observer.verdict.findings {
+            #expect(finding.remedy.hasSuffix(finding.subject == "m3" ? "tern replace m3" : "kubectl delete node w1"))
+        }
+    }
+
     @Test func `a master tries every kubelet in turn, and few in a round`() {
         var kubelets = Dictionary(uniqueKeysWithValues: (0..<50).map { ("w\($0)", $0) })
         var (rota, tried) = (KubeletRota(), Set<String>())

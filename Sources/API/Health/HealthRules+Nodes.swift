@@ -64,10 +64,15 @@ extension HealthRules {
         case .silent(let reason):
             Symptom(
                 .nodeDown, node.name, "it is not ready: \(reason)",
-                remedy: remedies.bringBack(
-                    .worker, name: node.name, address: node.name,
-                    ifLost: "if the machine is gone for good: kubectl delete node \(node.name)"))
+                remedy: remedies.bringBack(.worker, name: node.name, address: node.name, ifLost: loss(of: node)))
         }
+    }
+
+    /// A master's Node must stay, because `tern replace` gives its labels and its role to the new machine.
+    private func loss(of node: NodeEvidence) -> String {
+        evidence.masters.contains { $0.name == node.name }
+            ? "if its machine is lost: tern replace \(node.name)"
+            : "if the machine is gone for good: kubectl delete node \(node.name)"
     }
 
     private func faults(of node: NodeEvidence) -> [Symptom] {

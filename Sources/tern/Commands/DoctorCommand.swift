@@ -37,8 +37,8 @@ struct DoctorCommand: AsyncParsableCommand {
     /// At most this many pods are checked.
     private static let podsMax = 5000
 
-    /// The lines about a cluster, and its verdict.
-    private typealias ClusterReport = (findings: [Finding], level: HealthLevel)
+    /// The lines about a cluster, its verdict, and the pod ranges of the machines that those lines report as down.
+    private typealias ClusterReport = (findings: [Finding], level: HealthLevel, downRanges: [CIDR])
 
     func run() async throws {
         // The installed services' settings select the checks. With neither service and no `--pki-dir`, the machine's
@@ -81,14 +81,17 @@ struct DoctorCommand: AsyncParsableCommand {
         if let master { report(try health.checkMaster(master)) }
         if let worker {
             report(try health.checkWorker(worker))
-            report(try await PortProbe.overlay())
             if master == nil { report(await MasterReachability(worker, machine).findings()) }
         }
+        var installed: ClusterReport?
         if let (directory, servers) = installedCluster(master) {
-            let cluster: ClusterReport = try await checkCluster(directory, servers)
-            report(cluster.findings)
-            level = cluster.level
-            if !isHealthy && output == .text { printLine("\nThe whole cluster in a browser: tern dashboard") }
+            installed = try await checkCluster(directory, servers)
+            report(installed?.findings ?? [])
+            level = installed?.level
+        }
+        if worker != nil { report(try await PortProbe.overlay(except: installed?.downRanges ?? [])) }
+        if installed != nil, !isHealthy, output == .text {
+            printLine("\nThe whole cluster in a browser: tern dashboard")
         }
         var document = Self.document(reported, isHealthy: isHealthy, level)
         if let level, output == .text, !quiet || !isHealthy { printLine("\nverdict: \(level.rawValue)") }
@@ -168,7 +171,7 @@ struct DoctorCommand: AsyncParsableCommand {
 
     private func checkDevelopmentCluster(_ layout: Layout) async throws -> ClusterReport {
         guard HostHealth.isRunning(layout) else {
-            return ([Finding("development cluster", "it does not run", remedy: "tern up")], .failing)
+            return ([Finding("development cluster", "it does not run", remedy: "tern up")], .failing, [])
         }
         let hostFindings = try HostHealth(layout: layout).findings()
         let servers = layout.masterEndpoints.split(separator: ",").map(String.init)
@@ -183,7 +186,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 "host \($0.subject)" == hosts[index].subject
             }
         }
-        return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
+        return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level, [])
     }
 
     // MARK: - The cluster
@@ -203,7 +206,7 @@ struct DoctorCommand: AsyncParsableCommand {
         // No master can be asked then.
         guard caExpiry >= now else {
             await connection.client.shutdown()
-            return ([authority], .failing)
+            return ([authority], .failing, [])
         }
         let masters: [MasterFacts]
         do {
@@ -214,7 +217,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 of: search.servers, connection, search.silence)
             if place == .development { explanation.remedy = "tern heal; the masters' logs are in .tern/log" }
             await connection.client.shutdown()
-            return ([authority, explanation], .failing)
+            return ([authority, explanation], .failing, [])
         }
         var nodes: [JSON]?
         var others: [Finding] = await APIAddress.findings(masters) + Diagnosis.offsite(masters)
@@ -239,7 +242,18 @@ struct DoctorCommand: AsyncParsableCommand {
         // access to them.
         let unreached: [Finding] = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes ?? []) : []
         findings.removeAll { line in line.trouble == nil && unreached.contains { $0.subject == line.subject } }
-        return (findings + unreached + others, verdict.level)
+        return (findings + unreached + others, verdict.level, Self.downRanges(nodes ?? [], masters))
+    }
+
+    /// The names of the masters that do not answer, and of the nodes whose heartbeats have stopped.
+    private static func silentMachines(_ nodes: [JSON], _ masters: [MasterFacts]) -> Set<String> {
+        Set(masters.filter { $0.metrics == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
+    }
+
+    private static func downRanges(_ nodes: [JSON], _ masters: [MasterFacts]) -> [CIDR] {
+        let silent: Set<String> = silentMachines(nodes, masters)
+        return nodes.filter { silent.contains($0.name) }.flatMap { $0["spec", "podCIDRs"]?.elements ?? [] }
+            .compactMap { $0.string.flatMap { CIDR($0) } }
     }
 
     /// The verdict of the master; nil if it gives none, which the verdict of this command then reports.
@@ -264,8 +278,7 @@ struct DoctorCommand: AsyncParsableCommand {
             try await client.list(.events, namespace: "default", stalls).items, nodes: nodes, now: now)
         findings += Diagnosis.strandedPods(pods, nodes: nodes)
         // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
-        let silent = Set(
-            masters.filter { $0.metrics == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
+        let silent = Self.silentMachines(nodes, masters)
         return findings
             + Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
     }

@@ -21,10 +21,11 @@ enum PortProbe {
         return unreachable.map { MachinePorts.unreached(node: $0.node, port: $0.port, firewall: firewall) }
     }
 
-    /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding.
-    static func overlay() async throws -> [Finding] {
+    /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding. `downRanges` has
+    /// the pod ranges of machines that are known to be down, whose silence says nothing about a firewall.
+    static func overlay(except downRanges: [CIDR]) async throws -> [Finding] {
         // One route per other worker: `pods` is its pod CIDR, and `gateway` its address inside the tunnel.
-        let ends = try Overlay.tunnelRoutes()
+        let ends = try Overlay.tunnelRoutes().filter { !downRanges.contains($0.pods) }
         guard !ends.isEmpty else { return [] }
         let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map {
             ends[$0].pods
