@@ -49,6 +49,8 @@ struct MovedMachineTests {
 
         let restored = cluster.tern(2, "restore \(file) @")
         #expect(restored.contains("This master's address is 10.99.0.7"), "\(restored)")
+        #expect(restored.contains("name is m1, as in the backup") && restored.contains("--name NAME"), "\(restored)")
+        #expect(restored.contains("add --worker to 'tern init'"), "\(restored)")
         cluster.start(2)
         #expect(joins(cluster.tern(2, "init @")).count == 2, "\(cluster.log(2))")
     }
