@@ -98,12 +98,16 @@ struct InstallTests {
         #expect(cluster.tern(1, "restore \(file) @").contains("a master runs on"))
         for machine in 1...3 { cluster.stop(machine) }
         let restored = cluster.tern(1, "restore \(file) @")
-        #expect(restored.contains("restored"), "\(restored)")
+        #expect(restored.contains("restored") && restored.contains("This master's name is m1.\n"), "\(restored)")
         #expect(Shell.run("cd \(cluster.folder); cmp 1/\(Self.keys) 3/\(Self.keys) 2>&1") == "")
         cluster.start(1)
         let join = try #require(commands(cluster.tern(1, "init @")).first)
         #expect(cluster.run("kubectl -n shop get configmap settings -o jsonpath={.data.a}") == "b")
-        #expect(cluster.follow(join, on: 2, "--replace").contains("Start the master as root"))
+        // Like the command of `tern replace`, this one lists masters that are down, one at the machine's own address.
+        let stale = join.replacing("10.99.0.1:6443", with: "10.99.0.1:6443,10.99.0.2:6443,10.99.0.3:6443")
+        let joined = cluster.follow(stale, on: 2, "--replace")
+        #expect(joined.contains("Start the master as root"), "\(joined)")
+        #expect(joined.contains("10.99.0.3 runs no master now") && !joined.contains("10.99.0.2 runs"), "\(joined)")
         cluster.start(2)
         #expect(cluster.hasVoters(2), "\(cluster.log(2))")
         let doctor = cluster.tern(1, "doctor @")

@@ -70,7 +70,8 @@ struct MasterJoin {
         try progress.record(.begun)
         try write(identityFiles)
         try HardwareReport.disk(machine.dataDir)
-        await HardwareReport.links(to: servers, from: .master)
+        // The command of `tern replace` lists the lost master too, whose address this machine may have now.
+        await HardwareReport.links(to: servers.filter { $0.host != address }, from: .master)
         let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
         // Asked before this master runs, since then it might hold the address itself.
         let sharedServer: String? = try await APIAddress.server(

@@ -29,8 +29,19 @@ enum HardwareReport {
         for master in masters {
             do {
                 printLine(HardwareVerdict.link(to: master.host, seconds: try await roundTrip(to: master), from: role))
-            } catch { printLine("The link to \(master.host) is not measured: \(error)") }
+            } catch { printLine("\(master.host) \(silence(error)), so the link to it is not measured.") }
         }
+    }
+
+    /// Says in words why a connection failed. A join command also lists the masters that are down.
+    private static func silence(_ error: any Error) -> String {
+        let cause: any Error = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+        if let failure = cause as? IOError {
+            let reason: String = String(cString: strerror(failure.errnoCode))
+            return failure.errnoCode == ECONNREFUSED ? "runs no master now" : "cannot be reached (\(reason))"
+        }
+        if case .connectTimeout = cause as? ChannelError { return "does not answer" }
+        return cause is NIOConnectionError ? "has no address in DNS" : "cannot be reached (\(cause))"
     }
 
     /// The kernel's time for the handshake of a new connection.
