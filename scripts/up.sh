@@ -33,7 +33,7 @@ sh scripts/kubectl.sh .tern/bin >/dev/null || stage "Going on without kubectl: i
 
 stage "Making the $kind build with Swift $version"
 if [ ! -x $programs/tern ]; then
-  minutes="about 10"; [ $kind = quick ] || minutes="20 to 30"
+  minutes="about 12"; [ $kind = quick ] || minutes="about 35"
   stage "The first one compiles some 65 modules, in $minutes minutes on 2 cores, and takes 2 GB of disk."
 fi
 sh scripts/compile.sh .tern/log/build.log $kind --product tern
