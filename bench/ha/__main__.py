@@ -18,7 +18,7 @@ import hardships
 import report
 from clients import Client, Wait
 from planes import ADDRESSES, Fault, Kubernetes, Plane, wait
-from report import Row
+from report import Endurance, Row
 
 RESULTS: Path = Path(__file__).resolve().parents[1] / "results"
 # Twice the number of masters, so that each has some.
@@ -27,6 +27,7 @@ CLIENTS: int = 6
 LIMIT_SECONDS: int = 50
 IDLE_SECONDS: int = 30
 HARDSHIP_SECONDS: int = 20
+LOG_POLL_SECONDS: float = 0.005
 PARTS: list[str] = ["faults", "slow", "idle"]
 WEB: str = "/apis/apps/v1/namespaces/default/deployments/web"
 BOUND: str = "/api/v1/namespaces/default/pods?fieldSelector=spec.nodeName%3Dnode"
@@ -66,6 +67,17 @@ def scale_up(client: Client, taken: Wait) -> None:
         time.sleep(taken.longest() / 50)
 
 
+def await_election(plane: Plane, offsets: dict[Path, int], taken: Wait, is_over: threading.Event) -> None:
+    """Reads the logs from these offsets on. Asking the servers so often would slow the election down."""
+    while not is_over.wait(LOG_POLL_SECONDS):
+        for path, offset in offsets.items():
+            with open(path, "rb") as log:
+                log.seek(offset)
+                if plane.victory in log.read():
+                    taken.succeed(float("inf"))
+                    return
+
+
 @contextlib.contextmanager
 def busy_clients(plane: Plane) -> Iterator[list[Client]]:
     with contextlib.ExitStack() as stack:
@@ -87,10 +99,14 @@ def trial(plane: Plane, fault: Fault) -> list[Row]:
     survivor = plane.direct(min(set(ADDRESSES) - {victim}))
     with contextlib.closing(Client(survivor, plane.folder)) as scaler, busy_clients(plane) as clients:
         scaler.insist("GET", WEB)
-        waits = {"slowest writer": [each.writing for each in clients], "slowest watch": [c.watching for c in clients]}
+        offsets = {log: log.stat().st_size for log in map(plane.store_log, set(ADDRESSES) - {victim})}
         plane.strike(fault, victim)
-        began, waits["new pods bound"] = time.monotonic(), [Wait()]
-        threading.Thread(target=scale_up, args=[scaler, *waits["new pods bound"]], daemon=True).start()
+        began, elected, bound = time.monotonic(), Wait(), Wait()
+        threading.Thread(target=await_election, args=[plane, offsets, elected, scaler.is_over], daemon=True).start()
+        threading.Thread(target=scale_up, args=[scaler, bound], daemon=True).start()
+        waits = {
+            "new leader elected": [elected], "slowest writer": [each.writing for each in clients],
+            "slowest watch": [each.watching for each in clients], "new pods bound": [bound]}
         every = sum(waits.values(), [])
         while time.monotonic() - began < LIMIT_SECONDS + 1 and min(each.since for each in every) < began + 1:
             time.sleep(0.2)
@@ -101,7 +117,7 @@ def trial(plane: Plane, fault: Fault) -> list[Row]:
     return rows
 
 
-def endure(plane: Plane, title: str, hardship: contextlib.AbstractContextManager[None]) -> str:
+def endure(plane: Plane, title: str, hardship: contextlib.AbstractContextManager[None]) -> Endurance:
     with busy_clients(plane) as clients, hardship:
         # Not earlier, because laying a wire may lose packets.
         term = plane.term()
@@ -111,10 +127,11 @@ def endure(plane: Plane, title: str, hardship: contextlib.AbstractContextManager
         longest = max(client.writing.longest() for client in clients)
         elections = plane.term() - term
     plane.settle()
-    return f"{plane.name}, {title}: the slowest writer waits {longest:.2f} s; {elections} elections"
+    print(f"{plane.name}, {title}: the slowest writer waits {longest:.2f} s; {elections} elections", flush=True)
+    return Endurance(plane.name, title, longest, elections)
 
 
-def endure_each(plane: Plane) -> Iterator[str]:
+def endure_each(plane: Plane) -> Iterator[Endurance]:
     for each in hardships.ROUND_TRIP_MILLISECONDS:
         yield endure(plane, f"round trips of {each} ms", hardships.far_links(plane, each))
     for each in hardships.SYNC_MILLISECONDS:
@@ -180,13 +197,15 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     counts = {Plane: options.count, Kubernetes: options.count if options.peer_count is None else options.peer_count}
     rows: list[Row] = []
+    endured: list[Endurance] = []
     for kind in filter(counts.get, counts):
         with started(kind, options) as plane:
             if "faults" in options.parts:
                 rows += [row for _ in range(counts[kind]) for fault in Fault for row in trial(plane, fault)]
                 publish(rows)
-            for line in endure_each(plane) if "slow" in options.parts else []:
-                print(line, flush=True)
+            if "slow" in options.parts:
+                endured += endure_each(plane)
+                print(report.hardship_table(endured, HARDSHIP_SECONDS), flush=True)
             if "idle" in options.parts:
                 print(idle(plane), flush=True)
 

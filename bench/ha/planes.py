@@ -37,6 +37,8 @@ class Plane:
     """Tern's masters behind their gateway, which is the balancer that every worker has for its pods."""
 
     name: str = "Tern"
+    # What a member of the store logs when it has won an election.
+    victory: bytes = b"role=leading"
 
     def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
         self.folder, self.tern, self.upstream = folder, tern, upstream
@@ -59,6 +61,9 @@ class Plane:
 
     def processes(self, host: str) -> list[int]:
         return list(map(int, self.run("ip", "netns", "pids", f"{self.prefix}-{host}").split()))
+
+    def store_log(self, host: str) -> Path:
+        return self.folder / f".tern/log/{host}.log"
 
     def start(self) -> None:
         self.run(self.tern, "up", "--workers", 0)
@@ -112,6 +117,7 @@ class Kubernetes(Plane):
     """As kubeadm arranges it, each machine's components use its own API server and etcd. haproxy is in front."""
 
     name: str = "Kubernetes"
+    victory: bytes = b"became leader at term"
 
     def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
         super().__init__(folder, tern, upstream)
@@ -120,6 +126,9 @@ class Kubernetes(Plane):
 
     def balanced(self) -> list[str]:
         return [*self.inside("sw"), *super().balanced()]
+
+    def store_log(self, host: str) -> Path:
+        return self.folder / f"{host}-etcd.log"
 
     def keep_running(self, host: str, program: str, *flags: str) -> None:
         if (host, program) in self.running and self.running[host, program].poll() is None:

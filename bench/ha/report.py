@@ -14,6 +14,13 @@ class Row(NamedTuple):
     seconds: float
 
 
+class Endurance(NamedTuple):
+    system: str
+    hardship: str
+    seconds: float
+    elections: int
+
+
 def grouped(rows: list[Row]) -> dict[str, dict[str, list[float]]]:
     groups: dict[str, dict[str, list[float]]] = {}
     for row in rows:
@@ -32,6 +39,16 @@ def table(rows: list[Row], limit: float) -> str:
     for title, values in grouped(rows).items():
         cells = [cell for name in systems for cell in (statistics.median(values[name]), max(values[name]))]
         lines.append(f"| {title} | " + " | ".join(text(cell, limit) for cell in cells) + " |")
+    return "\n".join(lines)
+
+
+def hardship_table(rows: list[Endurance], limit: float) -> str:
+    systems = dict.fromkeys(row.system for row in rows)
+    lines = ["| delay |" + "".join(f" {name}: slowest writer | elections |" for name in systems)]
+    lines.append("|---" * (1 + 2 * len(systems)) + "|")
+    for title in dict.fromkeys(row.hardship for row in rows):
+        cells = [f" {text(row.seconds, limit)} | {row.elections} |" for row in rows if row.hardship == title]
+        lines.append(f"| {title} |" + "".join(cells))
     return "\n".join(lines)
 
 
