@@ -41,7 +41,7 @@ final class BackupTrials: Sendable {
             while true {
                 tryIfDue()
                 answerIfAsked()
-                do { try await Task.sleep(for: Self.period) } catch { return }
+                do { try await Beat.sleep(atMost: Self.period) } catch { return }
             }
         }
     }

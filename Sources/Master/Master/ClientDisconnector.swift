@@ -87,7 +87,7 @@ final class ClientDisconnector: Sendable {
     private func watchDisk() async {
         var trailing: (since: ContinuousClock.Instant, next: ContinuousClock.Instant)?
         while true {
-            do { try await Task.sleep(for: Self.gracePeriod / 2) } catch { return }
+            do { try await Beat.sleep(atMost: Self.gracePeriod / 2) } catch { return }
             let now = ContinuousClock.now
             trailing = replica.isTrailing ? trailing ?? (now, now) : nil
             guard let (since, next) = trailing, next <= now else { continue }

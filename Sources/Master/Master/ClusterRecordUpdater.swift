@@ -29,7 +29,7 @@ final class ClusterRecordUpdater: Sendable {
                         if lastError != "\(error)" { logger.warning("failed to write the cluster record: \(error)") }
                         lastError = "\(error)"
                     }
-                    do { try await Task.sleep(for: Self.period) } catch { return }
+                    do { try await Beat.sleep(atMost: Self.period) } catch { return }
                 }
             }
         }

@@ -60,7 +60,7 @@ final class ServingCertificate: Sendable {
                         if lastError != "\(error)" { logger.warning("the masters' names cannot be read: \(error)") }
                         lastError = "\(error)"
                     }
-                    do { try await Task.sleep(for: Self.period) } catch { return }
+                    do { try await Beat.sleep(atMost: Self.period) } catch { return }
                 }
             }
         }

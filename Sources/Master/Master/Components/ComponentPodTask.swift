@@ -57,7 +57,7 @@ final class ComponentPodTask: LeaderTask {
                     lastError = error.message
                 }
             }
-            do { try await Task.sleep(for: Self.period) } catch { return }
+            do { try await Beat.sleep(atMost: Self.period) } catch { return }
         }
     }
 

@@ -152,7 +152,7 @@ final class ValueEncryption: Sendable {
                 while !Task.isCancelled {
                     await self?.tick(ticks)
                     ticks += 1
-                    do { try await Task.sleep(for: .milliseconds(Self.tickMilliseconds)) } catch { return }
+                    do { try await Beat.sleep(atMost: .milliseconds(Self.tickMilliseconds)) } catch { return }
                 }
             }
         }

@@ -75,7 +75,7 @@ struct HistoryRecorder {
                 master.logger.notice("\(entry.message)", metadata: ["history": "\(entry.kind.rawValue)"])
             }
             await write()
-            do { try await Task.sleep(for: Self.period) } catch { return }
+            do { try await Beat.sleep(atMost: Self.period) } catch { return }
             round += 1
         }
     }

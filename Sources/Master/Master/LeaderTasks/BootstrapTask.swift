@@ -105,7 +105,7 @@ final class BootstrapTask: LeaderTask {
                 }
                 configuration.standIn?.isBootstrapped.store(true, ordering: .releasing)
                 (lastCatalogue, rounds) = (currentCatalogue, rounds + 1)
-                try await Task.sleep(for: Self.period)
+                try await Beat.sleep(atMost: Self.period)
             } catch is CancellationError {
                 return
             } catch {

@@ -65,7 +65,7 @@ struct EndpointPublisher: Sendable {
             }
             repeat {
                 rounds += 1
-                do { try await Task.sleep(for: Self.period) } catch { return }
+                do { try await Beat.sleep(atMost: Self.period) } catch { return }
             } while rounds % Self.roundsPerRepair != 0 && published == ready && areAllLinked(ready)
         }
     }
