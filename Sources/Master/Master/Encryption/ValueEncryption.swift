@@ -24,6 +24,8 @@ final class ValueEncryption: Sendable {
         var plugins: [KMSPlugin] = []
         /// For each other master, the fingerprints of this master's keys that it lacks.
         var missingKeys: [String: Set<String>] = [:]
+        /// This master's fingerprints and the store's applied index at the last complete exchange.
+        var exchanged: (fingerprints: Set<String>, index: LogIndex) = ([], .zero)
         var lastError = ""
         /// The term in which this master leads; nil if it does not lead.
         var fence: Term?
@@ -263,11 +265,13 @@ final class ValueEncryption: Sendable {
         let status = replica.status
         guard status.leader != nil, !status.isBehind else { return }
         let fingerprints = store.keys.fingerprints
+        guard state.withLock({ $0.exchanged != (fingerprints, status.appliedIndex) }) else { return }
         do throws(StatusError) {
             try await KeyAgreement.record(fingerprints, of: masterName, in: replica)
         } catch { return logOnce("this master's key fingerprints could not be stored: \(error.message)") }
         let (before, configuration, plugins) = state.withLock { ($0.missingKeys, $0.configuration, $0.plugins) }
         if missingKeys(fingerprints, replica.view()) != before { use(configuration, plugins) }
+        state.withLock { $0.exchanged = (fingerprints, status.appliedIndex) }
     }
 
     /// Rewrites values that are not stored as the current configuration demands, once it is known which keys all
