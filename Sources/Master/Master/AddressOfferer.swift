@@ -12,7 +12,9 @@ import System
 
 final class AddressOfferer: Sendable {
     private struct State {
+        /// Empty while the cluster has no shared address.
         var timers: [RepeatedTask] = []
+        var isWithdrawn: Bool = false
         var pulses: ThreadPulses = ThreadPulses(threads: 0, now: 0)
         var nextOffer: Int = 0
         var isOffered: Bool = false
@@ -36,8 +38,17 @@ final class AddressOfferer: Sendable {
     /// when all of them stand still, or when one of them hangs.
     func start(_ replica: Replica, _ serving: ServingCertificate, _ keys: KeyCheck, on group: any EventLoopGroup) {
         guard path != nil else { return }
+        serving.onChange { [self] in updateTimers(replica, serving, keys, on: group) }
+        updateTimers(replica, serving, keys, on: group)
+    }
+
+    private func updateTimers(
+        _ replica: Replica, _ serving: ServingCertificate, _ keys: KeyCheck, on group: any EventLoopGroup
+    ) {
         let loops: [any EventLoop] = Array(group.makeIterator())
         state.withLock { state in
+            guard serving.names.sharedAddress != nil, !state.isWithdrawn else { return endOffer(&state) }
+            guard state.timers.isEmpty else { return }
             state.pulses = ThreadPulses(threads: loops.count, now: monotonicMilliseconds())
             state.timers = loops.enumerated().map { thread, loop in
                 loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(200)) { [self] _ in
@@ -67,9 +78,8 @@ final class AddressOfferer: Sendable {
     /// Returns when another master has had the time to take the address.
     func withdraw() async {
         let wasOffered: Bool = state.withLock { state in
-            for timer in state.timers { timer.cancel() }
-            state.timers = []
-            defer { publish(nil, &state) }
+            state.isWithdrawn = true
+            defer { endOffer(&state) }
             return state.isOffered
         }
         do { if wasOffered { try await Task.sleep(for: .milliseconds(150)) } } catch { return }
@@ -87,6 +97,12 @@ final class AddressOfferer: Sendable {
             if !error.isMissing { return .failed("\(error)") }
         }
         return AddressReport.outcome(of: report, for: address, offeredAt: first.time, now: now)
+    }
+
+    private func endOffer(_ state: inout State) {
+        for timer in state.timers { timer.cancel() }
+        state.timers = []
+        publish(nil, &state)
     }
 
     private func publish(_ offer: AddressOffer?, _ state: inout State) {

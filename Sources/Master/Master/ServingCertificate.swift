@@ -10,12 +10,17 @@ import Operations
 import Synchronization
 
 final class ServingCertificate: Sendable {
+    private struct Observer {
+        let changed: @Sendable () -> Void
+    }
+
     static let period: Duration = .seconds(2)
     let tls: ServerTLS
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
     private let logger: Logger
     private let currentNames = Mutex(ControlPlaneNames())
+    private let observer: Mutex<Observer?> = Mutex(nil)
     private let task = Mutex<Task<Void, Never>?>(nil)
 
     init(_ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ logger: Logger) throws {
@@ -37,6 +42,9 @@ final class ServingCertificate: Sendable {
 
     /// The names in the certificate other than this master's own.
     var names: ControlPlaneNames { currentNames.withLock { $0 } }
+
+    /// Calls `changed` after each change of `names`, until `stop`.
+    func onChange(_ changed: @escaping @Sendable () -> Void) { observer.withLock { $0 = Observer(changed: changed) } }
 
     /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if
     /// there is no leader yet, because clients that connect at once must find the name that they use.
@@ -66,7 +74,10 @@ final class ServingCertificate: Sendable {
         }
     }
 
-    func stop() { task.withLock { $0?.cancel() } }
+    func stop() {
+        task.withLock { $0?.cancel() }
+        observer.withLock { $0 = nil }
+    }
 
     private func refresh(_ client: any ObjectClient) async throws {
         // List with resourceVersion "0", which reads the local state and works without a leader.
@@ -79,6 +90,7 @@ final class ServingCertificate: Sendable {
         guard names != self.names else { return }
         try tls.replace(identity: try TLSIdentity(try Self.issue(configuration, identity, names)))
         currentNames.withLock { $0 = names }
+        observer.withLock { $0 }?.changed()
         let all = (names.dnsNames + names.addresses).joined(separator: ", ")
         logger.notice("the API has a new certificate", metadata: ["names": "\(all)"])
     }
