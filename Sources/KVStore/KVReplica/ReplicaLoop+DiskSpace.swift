@@ -13,8 +13,17 @@ extension Replica {
 extension ReplicaLoop {
     private static let diskSpaceCheckMilliseconds: Int64 = 1000
 
-    /// Starts a measurement if one is due, unless the check is disabled (a negative threshold).
+    struct DiskSpaceReading: Sendable {
+        /// Nil if the disk could not be measured.
+        let space: DiskSpace?
+    }
+
+    /// Starts a measurement if one is due, unless the check is disabled (a negative threshold). Its result does not
+    /// wake the loop, which has a round for each heartbeat anyway.
     func checkDiskSpace(_ now: Int64) {
+        if isCheckingDiskSpace, let reading = diskSpaceReading.withLock({ $0.take() }) {
+            recordDiskSpace(reading.space)
+        }
         guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace,
             now - lastDiskSpaceCheck >= Self.diskSpaceCheckMilliseconds
         else { return }
@@ -22,8 +31,8 @@ extension ReplicaLoop {
         let path = configuration.dataDirectory
         NIOThreadPool.singleton.submit { [self] state in
             guard case .active = state else { return }
-            let space = DiskSpace(of: path)
-            post(.run { $0?.recordDiskSpace(space) })
+            let reading: DiskSpaceReading = DiskSpaceReading(space: DiskSpace(of: path))
+            diskSpaceReading.withLock { $0 = reading }
         }
     }
 

@@ -81,6 +81,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var diskSpaceMonitor: DiskSpaceMonitor
     var lastDiskSpaceCheck = Int64.min / 2
     var isCheckingDiskSpace = false
+    let diskSpaceReading: Mutex<DiskSpaceReading?> = Mutex(nil)
     /// A round of the loop that takes longer than this is counted in `slowRoundsTotal`.
     private static let slowMilliseconds: Int64 = 100
     /// How long a shutdown waits for each of the disk's threads.
