@@ -3,12 +3,18 @@
 // the previous state; later entries wait. The shell is the event loop that does the I/O.
 import Raft
 
-/// A command to be executed on another thread.
-package struct Execution: Sendable {
+/// A command to be executed on another thread. It is a class for the same reason as `ReplicaSave`.
+package final class Execution: Sendable {
     /// Identifies this execution, so that an outdated result can be recognized.
     let number: UInt64
     let state: StateMachine
     let entry: DecodedEntry
+
+    init(number: UInt64, state: StateMachine, entry: DecodedEntry) {
+        self.number = number
+        self.state = state
+        self.entry = entry
+    }
 
     /// Applies the command, which may take long, on any thread. Pass the result to `ReplicaCore.executed`.
     package func run() -> Executed {

@@ -54,10 +54,10 @@ package struct ReplicaOutput: Sendable {
 }
 
 /// Data that the shell must make durable. If there is a `state`, it is installed and synced first, and then the log is
-/// reset to `raft.snapshot`.
-package struct ReplicaSave: Sendable {
-    package var raft: Save
-    package var state: StateMachine?
+/// reset to `raft.snapshot`. It is a class, so that an output does not carry the room for a whole state.
+package final class ReplicaSave: Sendable {
+    package let raft: Save
+    package let state: StateMachine?
 
     package init(raft: Save, state: StateMachine? = nil) {
         self.raft = raft
@@ -253,7 +253,7 @@ package struct ReplicaCore: Sendable {
         for _ in 0...ticksMax where raft.leadership.role != .leader { raft.tick() }
     }
 
-    /// The figures for a status report.
+    /// The figures for a status report. They come in one value, because each call from another module copies the core.
     package struct Numbers: Sendable {
         package var term: Term
         package var leader: PeerID?
@@ -268,6 +268,10 @@ package struct ReplicaCore: Sendable {
         package var leaseCount: Int
         package var refusesGrowth: Bool
         package var entryVersion: UInt8
+        package var stateTroubles: StateTroubles
+        package var isQuarantined: Bool
+        package var lag: UInt64
+        package var watchCount: Int
     }
 
     package var numbers: Numbers {
@@ -277,7 +281,8 @@ package struct ReplicaCore: Sendable {
             isLearner: leadership.role == .follower && raft.configuration.learners.contains(id),
             commitIndex: raft.commitIndex, appliedIndex: state.appliedIndex, revision: state.revision,
             compactRevision: state.compactRevision, keyCount: state.tree.count, stateBytes: state.stateBytes,
-            leaseCount: state.leases.leases.count, refusesGrowth: refusesGrowth, entryVersion: state.clusterVersion)
+            leaseCount: state.leases.leases.count, refusesGrowth: refusesGrowth, entryVersion: state.clusterVersion,
+            stateTroubles: stateTroubles, isQuarantined: isQuarantined, lag: lag, watchCount: watchCount)
     }
 
     package var view: KVView { state.view }

@@ -18,7 +18,7 @@ extension ReplicaLoop {
         return published.withLock { published in
             published.releaseSnapshot()
             let output = core.takeOutput()
-            published.publish(core.snapshot)
+            published.publish(readCore { $0.snapshot })
             return output
         }
     }

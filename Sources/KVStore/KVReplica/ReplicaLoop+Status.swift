@@ -47,14 +47,14 @@ extension ReplicaLoop {
         status.syncSeconds = Double(core.raft.sustainedSyncTicks) * Double(core.limits.tickMilliseconds) / 1000
         status.writeDelayMilliseconds = Int64(core.raft.writeDelayTicks) * core.limits.tickMilliseconds
         if core.raft.isTrailing { status.lastTrailedAt = .now }
-        status.stateTroubles = core.stateTroubles
+        status.stateTroubles = numbers.stateTroubles
         // `lag` is the number of committed entries that are not applied yet. A quarantined state is wrong or damaged.
-        status.isBehind = core.isQuarantined || core.isLoadingState || core.lag > 1000
+        status.isBehind = numbers.isQuarantined || core.isLoadingState || numbers.lag > 1000
         status.keyCount = numbers.keyCount
         status.stateBytes = numbers.stateBytes
         status.stateBytesMax = core.limits.stateBytesMax
         status.logBytes = core.raft.logBytes
-        status.watchCount = core.watchCount
+        status.watchCount = numbers.watchCount
         status.leaseCount = numbers.leaseCount
         status.refusesGrowth = numbers.refusesGrowth
         status.entryVersion = numbers.entryVersion
