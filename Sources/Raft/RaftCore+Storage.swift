@@ -87,7 +87,7 @@ extension RaftCore {
     /// there is no new save, they are sent when the last running save is done.
     mutating func takeSave() -> Save? {
         // True if no snapshot needs a new save: there is none, or a running save already carries it.
-        let isInstalled = installingSnapshot == nil || pendingSaves.contains { $0.snapshot == installingSnapshot }
+        let isInstalled = installingSnapshot.map { new in pendingSaves.contains { $0.snapshot == new } } ?? true
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
             releaseHeldMessages()
             return nil
@@ -115,7 +115,7 @@ extension RaftCore {
 
     /// Returns the next committed entries to apply, and marks them as handed out.
     mutating func takeCommitted() -> [Entry] {
-        guard installingSnapshot == nil, !isApplyingSuspended else { return [] }
+        guard handedToApply < commitIndex, case .none = installingSnapshot, !isApplyingSuspended else { return [] }
         // Requests that are under way on a peer whose disk hangs get their answers: a quorum has saved the entries.
         let bound = settings.appliesBeforeSave || isOutpaced ? commitIndex : min(commitIndex, log.durable)
         guard handedToApply < bound else { return [] }

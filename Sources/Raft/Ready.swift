@@ -24,7 +24,8 @@ package struct Ready: Hashable, Sendable {
     package var leadership: Leadership?
 
     package var isEmpty: Bool {
-        messages.isEmpty && save == nil && committed.isEmpty && reads.isEmpty && leadership == nil
+        guard case .none = save, case .none = leadership else { return false }
+        return messages.isEmpty && committed.isEmpty && reads.isEmpty
     }
 }
 
