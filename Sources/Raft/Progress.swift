@@ -24,6 +24,10 @@ struct Progress: Sendable {
     var isActive: Bool
     /// The number of the latest round of heartbeats that the peer has answered. Rounds confirm reads (ReadIndex).
     var round: UInt64 = 0
+    /// Whether the peer was in the quorum that confirmed the last round. The next round for reads goes to such peers.
+    var isInReadQuorum: Bool = false
+    /// Whether the peer was left out of the latest round, and has been sent no heartbeat since.
+    var isLeftOutOfRound: Bool = false
     /// The time on the leader's clock until which the follower has promised not to campaign or to vote for another
     /// peer. Used for lease reads.
     var promisedUntil = Int64.min

@@ -18,6 +18,7 @@ extension RaftCore {
         case .follower(let state):
             return state.leader == nil ? 1 : max(1, electionTimeout + extraTimeoutTicks - electionElapsed)
         case .leader(let state):
+            if state.hasRoundToWiden { return 1 }
             return state.transfer == nil ? max(1, settings.heartbeatTicks - state.heartbeatElapsed) : 1
         case .preCandidate, .candidate: return 1
         }

@@ -210,12 +210,15 @@ extension RaftCore {
     mutating func broadcastHeartbeat() {
         leaderState.heartbeatElapsed = 0
         let round = nextHeartbeatRound()
-        for progress in leaderState.progress {
-            let commit = min(commitIndex, progress.match)
-            send(to: progress.id, .heartbeat(commit: commit, round: round))
-        }
+        for position in leaderState.progress.indices { sendHeartbeat(round: round, at: position) }
         // A cluster of one confirms the round without any answer.
         if settings.leaseReads { confirmReads() }
+    }
+
+    mutating func sendHeartbeat(round: UInt64, at position: Int) {
+        leaderState.progress[position].isLeftOutOfRound = false
+        let progress: Progress = leaderState.progress[position]
+        send(to: progress.id, .heartbeat(commit: min(commitIndex, progress.match), round: round))
     }
 }
 

@@ -5,6 +5,9 @@
 //
 // A follower's request counts like a heartbeat response, because it was sent in the leader's term after its reads
 // began. If follower and leader form a quorum, as with three voters, the leader answers without a round.
+//
+// A round for reads goes to the quorum that was the first to answer the last one. The other followers get it at the
+// next tick, if it is still unconfirmed then.
 
 /// The bit layout of the context in a ReadIndex request: a number, and a top bit with which the sender confirms
 /// that it has seen no later term. A peer that may have lost its term and vote leaves the bit clear.
@@ -69,8 +72,42 @@ extension RaftCore {
         leaderState.reads.needsNewRound = false
         // With leases every heartbeat has a number of its own.
         if !settings.leaseReads { leaderState.reads.round += 1 }
-        broadcastHeartbeat()
+        if mayAskOnlyReadQuorum { askReadQuorum() } else { broadcastHeartbeat() }
         confirmReads()
+    }
+
+    /// Whether the last round's quorum is enough for the next round. Leases, a doubted leadership and a peer that
+    /// recovers its disk profit from every answer.
+    private var mayAskOnlyReadQuorum: Bool {
+        let state: LeaderState = leaderState
+        guard !settings.leaseReads, state.confirmationRound == nil else { return false }
+        for progress in state.progress { if case .waiting? = progress.recovery { return false } }
+        let outcome: VoteOutcome = configuration.outcome { (peer: PeerID) -> Bool in
+            peer == id || state.progress.contains { $0.id == peer && $0.isInReadQuorum }
+        }
+        return outcome == .won
+    }
+
+    /// Sends the round to the last round's quorum. It does not postpone the regular heartbeat, which the others need.
+    private mutating func askReadQuorum() {
+        let round: UInt64 = leaderState.reads.round
+        for position in leaderState.progress.indices {
+            if leaderState.progress[position].isInReadQuorum {
+                sendHeartbeat(round: round, at: position)
+            } else {
+                leaderState.progress[position].isLeftOutOfRound = true
+            }
+        }
+    }
+
+    /// Sends an unconfirmed round to the followers that were left out of it. If they answer first, they take the place
+    /// of a slow or dead peer in the next round.
+    mutating func widenReadRound() {
+        guard leaderState.hasRoundToWiden else { return }
+        let round: UInt64 = leaderState.reads.round
+        for position in leaderState.progress.indices where leaderState.progress[position].isLeftOutOfRound {
+            sendHeartbeat(round: round, at: position)
+        }
     }
 
     /// Answers the reads whose round a quorum has confirmed. Such a round may also clear `mayBeDeposed`.
@@ -81,6 +118,10 @@ extension RaftCore {
         }
         guard let reached, reached > state.reads.confirmed else { return }
         leaderState.reads.confirmed = reached
+        for (position, progress) in state.progress.enumerated() {
+            let hasConfirmed: Bool = progress.round >= reached && configuration.isVoter(progress.id)
+            if hasConfirmed != progress.isInReadQuorum { leaderState.progress[position].isInReadQuorum = hasConfirmed }
+        }
         if let confirmationRound = leaderState.confirmationRound, reached >= confirmationRound {
             leaderState.confirmationRound = nil
         }

@@ -54,6 +54,7 @@ extension RaftCore {
             broadcastHeartbeat()
             continueTransfer()
         }
+        if isLeader { widenReadRound() }
     }
 
     /// Transfers leadership if the leader's disk hangs or is far slower than the others', and steps down if that takes

@@ -51,6 +51,9 @@ struct LeaderState: Sendable {
     /// it despite their lease promises (see `RaftCore+Lease.swift`).
     var hasAskedToCampaign = false
 
+    /// Whether the latest round is unconfirmed, and some followers have not been asked.
+    var hasRoundToWiden: Bool { reads.confirmed < reads.round && progress.contains { $0.isLeftOutOfRound } }
+
     func position(of peer: PeerID) -> Int? { progress.firstIndex { $0.id == peer } }
     func isLeaving(_ peer: PeerID) -> Bool { leaving.contains { $0.peer == peer } }
 }
