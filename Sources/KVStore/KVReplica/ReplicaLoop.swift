@@ -66,6 +66,8 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Whether `members` has changed since the status was last published.
     var hasNewMembers = true
     private var isProcessingOutputs = false
+    /// Whether inputs were handled whose outputs `processOutputsSoon` has put off.
+    private var hasDeferredOutputs: Bool = false
     /// The next round is scheduled, and continues with the waiting work.
     var isNextRoundScheduled = false
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
@@ -154,7 +156,7 @@ final class ReplicaLoop: @unchecked Sendable {
                 core.receive(message, from: peer)
                 if case .directory(let index, let members) = message { learnAddress(of: peer, members, at: index) }
             },
-            batchEnded: { [self] in processOutputs() },
+            batchEnded: { [self] in processOutputsSoon() },
             dropped: { [self] peer in core.unreachable(peer) },
             connected: { [self] peer in
                 counters.connectionsTotal += 1
@@ -315,9 +317,18 @@ extension ReplicaLoop {
 // MARK: Outputs
 
 extension ReplicaLoop {
+    /// Carries out the core's outputs after the other inputs that are ready, and before the event loop waits again. So
+    /// messages from several peers and the mailbox's inputs share one save and one write to each peer.
+    private func processOutputsSoon() {
+        guard !hasDeferredOutputs, !isEnded else { return }
+        hasDeferredOutputs = true
+        eventLoop.execute { [self] in if hasDeferredOutputs { processOutputs() } }
+    }
+
     /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
     /// because messages and saves would be lost without the transport and the log writer.
     func processOutputs() {
+        hasDeferredOutputs = false
         guard !isEnded, !isProcessingOutputs, !isNextRoundScheduled, transport != nil, !awaitsFoundingCheck else {
             return
         }
