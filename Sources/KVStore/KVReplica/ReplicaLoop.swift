@@ -67,7 +67,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var hasNewMembers = true
     private var isProcessingOutputs = false
     /// Whether inputs were handled whose outputs `processOutputsSoon` has put off.
-    private var hasDeferredOutputs: Bool = false
+    var hasDeferredOutputs: Bool = false
     /// The next round is scheduled, and continues with the waiting work.
     var isNextRoundScheduled = false
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
@@ -317,14 +317,6 @@ extension ReplicaLoop {
 // MARK: Outputs
 
 extension ReplicaLoop {
-    /// Carries out the core's outputs after the other inputs that are ready, and before the event loop waits again. So
-    /// messages from several peers and the mailbox's inputs share one save and one write to each peer.
-    private func processOutputsSoon() {
-        guard !hasDeferredOutputs, !isEnded else { return }
-        hasDeferredOutputs = true
-        eventLoop.execute { [self] in if hasDeferredOutputs { processOutputs() } }
-    }
-
     /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
     /// because messages and saves would be lost without the transport and the log writer.
     func processOutputs() {
