@@ -128,8 +128,8 @@ final class AuditTrail: Sendable {
     /// Ends the trail when the response is complete, whichever handler sends it. The response to an upgrade is
     /// complete when its stream begins, so that trail is left to the end of the stream.
     func endOnClose(_ response: HTTPResponseWriter) {
-        response.onClose { [weak response] in
-            let status: Int? = response?.status
+        response.onClose {
+            let status: Int? = response.status
             if status != 101 { self.end(status: status) }
         }
     }

@@ -60,7 +60,7 @@ extension APIServer {
         exchange.seat = seat
         // The response to a watch over WebSocket ends with the handshake, before the existing objects are sent.
         let (response, isWatch) = (exchange.response, exchange.attributes.verb == "watch")
-        response.onClose { [weak response] in if !isWatch || response?.status != 101 { seat.end() } }
+        response.onClose { if !isWatch || response.status != 101 { seat.end() } }
         next(exchange)
     }
 

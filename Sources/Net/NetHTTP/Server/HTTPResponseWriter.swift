@@ -79,7 +79,8 @@ package final class HTTPResponseWriter: Sendable {
         if shouldCallNow { eventLoop.execute(callback) } else { eventLoop.execute { self.notifyWriters() } }
     }
 
-    /// Calls `callback` exactly once: when the client went away or the response is complete.
+    /// Calls `callback` exactly once: when the client went away or the response is complete. It is released then, so it
+    /// may hold the writer. A weak reference would slow down every later retain and release of the writer.
     package func onClose(_ callback: @escaping @Sendable () -> Void) {
         let shouldCallNow = state.withLock { state -> Bool in
             if !state.isFinished { state.closeCallbacks.append(callback) }
