@@ -46,7 +46,8 @@ package final class TokenIssuer: Sendable {
     )
         -> Authenticator.TokenResult
     {
-        guard let claims = claims(token) else { return .refused([]) }
+        guard let known = verify(token) else { return .refused([]) }
+        let claims: JSON = known.claims
         // A legacy token is stored in a Secret, and has a fixed issuer and no audiences of its own.
         let isLegacyToken = claims["iss"]?.string == SecretToken.issuer
         guard isLegacyToken || claims["iss"]?.string.map(issuers.contains) == true else { return .refused([]) }
@@ -69,7 +70,7 @@ package final class TokenIssuer: Sendable {
                 isLegacyToken
                 ? try SecretToken(token, claims).identify(now: now, reader: reader)
                 : Identification(
-                    user: try BoundToken(claims).user(now: now, reader: reader),
+                    user: try known.binding.get().user(now: now, reader: reader),
                     annotations: Self.staleTokenAnnotations(claims, now: now))
             return .user(identification, audiences: matched)
         } catch {
@@ -78,7 +79,7 @@ package final class TokenIssuer: Sendable {
     }
 
     /// Whether this token was already verified.
-    func hasVerified(_ token: String) -> Bool { verified.claims(token) != nil }
+    func hasVerified(_ token: String) -> Bool { verified.find(token) != nil }
 
     /// The warning for a token that the kubelet has already replaced, which means that the client does not reread the
     /// token file.
@@ -97,13 +98,13 @@ package final class TokenIssuer: Sendable {
     }
 
     /// The claims of a token with a valid signature.
-    private func claims(_ token: String) -> JSON? {
-        if let cached = verified.claims(token) { return cached }
+    private func verify(_ token: String) -> VerifiedToken? {
+        if let cached = verified.find(token) { return cached }
         for key in verificationKeys {
             do {
-                let claims = try JSON.parse(try key.verify(token))
-                verified.store(token, claims)
-                return claims
+                let known: VerifiedToken = VerifiedToken(try JSON.parse(try key.verify(token)))
+                verified.store(token, known)
+                return known
             } catch { continue }
         }
         return nil
@@ -133,28 +134,40 @@ package final class TokenIssuer: Sendable {
     }
 }
 
+/// What follows from a token's text alone, and so never changes.
+final class VerifiedToken: Sendable {
+    let claims: JSON
+    /// Not used for a legacy token, whose claims have another form.
+    let binding: Result<BoundToken, TokenRejection>
+
+    init(_ claims: JSON) {
+        self.claims = claims
+        binding = Result { () throws(TokenRejection) -> BoundToken in try BoundToken(claims) }
+    }
+}
+
 /// A cache of the claims of verified tokens, with a size limit.
 final class VerifiedTokens: Sendable {
     static let tokensMax = 4096
-    private let cached = Mutex<[String: JSON]>([:])
+    private let cached = Mutex<[String: VerifiedToken]>([:])
 
-    func claims(_ token: String) -> JSON? { cached.withLock { $0[token] } }
-    func store(_ token: String, _ claims: JSON) {
+    func find(_ token: String) -> VerifiedToken? { cached.withLock { $0[token] } }
+    func store(_ token: String, _ known: VerifiedToken) {
         cached.withLock { cached in
             if cached.count >= Self.tokensMax { cached.removeAll(keepingCapacity: true) }
-            cached[token] = claims
+            cached[token] = known
         }
     }
 }
 
 /// The objects to which a token's claims bind it.
-struct BoundToken {
-    private let claims: JSON
-    private var bound: JSON { claims["kubernetes.io"] ?? [:] }
+struct BoundToken: Sendable {
+    private let claimedUser: UserInfo
+    /// The objects that must exist for the token to be valid.
+    private var required: [(resource: GroupVersionResource, namespace: String?, name: String, uid: String)] = []
 
-    init(_ claims: JSON) { self.claims = claims }
-
-    func user(now: Double, reader: any ObjectReader) throws(TokenRejection) -> UserInfo {
+    init(_ claims: JSON) throws(TokenRejection) {
+        let bound: JSON = claims["kubernetes.io"] ?? [:]
         let namespace = bound["namespace"]?.string ?? ""
         let name = bound["serviceaccount", "name"]?.string ?? ""
         let uid = bound["serviceaccount", "uid"]?.string ?? ""
@@ -162,7 +175,7 @@ struct BoundToken {
         else {
             throw TokenRejection(text: "service account claims are malformed")
         }
-        try requireLiveObject(.serviceAccounts, namespace, name: name, uid: uid, now: now, reader: reader)
+        required.append((.serviceAccounts, namespace, name, uid))
         var user = UserInfo(
             name: "system:serviceaccount:\(namespace):\(name)", uid: uid,
             groups: ["system:serviceaccounts", "system:serviceaccounts:\(namespace)"])
@@ -175,15 +188,22 @@ struct BoundToken {
             let uid: String = object["uid"]?.string ?? ""
             // A pod's token names the node only for information: it stays valid when the node is deleted.
             if member != "node" || bound["pod"] == nil {
-                try requireLiveObject(
-                    resource, isNamespaced ? namespace : nil, name: name, uid: uid, now: now, reader: reader)
+                required.append((resource, isNamespaced ? namespace : nil, name, uid))
             }
             if member != "secret" {
                 user.extra["authentication.kubernetes.io/\(member)-name"] = [name]
                 if !uid.isEmpty { user.extra["authentication.kubernetes.io/\(member)-uid"] = [uid] }
             }
         }
-        return user
+        claimedUser = user
+    }
+
+    /// The token's user, if all its objects exist in `reader`.
+    func user(now: Double, reader: any ObjectReader) throws(TokenRejection) -> UserInfo {
+        for (resource, namespace, name, uid) in required {
+            try requireLiveObject(resource, namespace, name: name, uid: uid, now: now, reader: reader)
+        }
+        return claimedUser
     }
 
     /// Throws unless the object exists with this UID, and its deletion time, if any, passed at most the leeway ago.
