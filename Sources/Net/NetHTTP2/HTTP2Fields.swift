@@ -53,7 +53,7 @@ package struct HTTP2FieldEncoder {
         var valueCount = 0
         for position in table.indices where table[position].name == name {
             nameIndex = Self.firstDynamicIndex + table.count - 1 - position
-            if table[position].value.utf8.elementsEqual(value.utf8) {
+            if table[position].value.hasSameBytes(as: value) {
                 return writeNumber(nameIndex, prefix: Self.indexedPrefix, bits: 7)
             }
             valueCount += 1

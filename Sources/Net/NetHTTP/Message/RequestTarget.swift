@@ -1,5 +1,6 @@
 // Splits and decodes a request target (RFC 9112 §3.2, RFC 3986 §2.1). No I/O. Wrong percent escapes are an error, as in
 // Go's server; the result may hold any bytes that are valid UTF-8. It must never trap on hostile text.
+import NetHTTP2
 
 /// The parts of a request target.
 package struct RequestTarget: Sendable {
@@ -8,6 +9,13 @@ package struct RequestTarget: Sendable {
 
     /// Parses a request target; nil if it has an invalid percent escape.
     package init?(_ target: String) {
+        let isPlainPath: Bool = !target.containsByte {
+            $0 == UInt8(ascii: "?") || $0 == UInt8(ascii: "#") || $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: ":")
+        }
+        if isPlainPath {
+            (path, query) = (target, [])
+            return
+        }
         let text = Self.withoutAuthority(target)
         let end = text.utf8.firstIndex(of: UInt8(ascii: "#")) ?? text.endIndex
         let questionMark = text.utf8[..<end].firstIndex(of: UInt8(ascii: "?")) ?? end

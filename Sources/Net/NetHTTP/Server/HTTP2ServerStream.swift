@@ -216,7 +216,7 @@ extension HTTP2ServerStream: ResponseSink {
             fields.add(status: status)
             var hasDate = false
             for (originalName, value) in headers {
-                let isLowercase = !originalName.utf8.contains { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
+                let isLowercase = !originalName.containsByte { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
                 let name = isLowercase ? originalName : originalName.lowercased()
                 if HTTP2RequestHead.isConnectionSpecific(name) || (length != nil && name == "content-length") {
                     continue
@@ -239,6 +239,6 @@ extension HTTPResponseWriter: HTTP2Sender {}
 /// Replaces the line breaks and other control characters in a header value with spaces.
 func replacingControlCharacters(_ value: String) -> String {
     let (space, tab) = (UInt8(ascii: " "), UInt8(ascii: "\t"))
-    guard value.utf8.contains(where: { $0 < space && $0 != tab }) else { return value }
+    guard value.containsByte(where: { $0 < space && $0 != tab }) else { return value }
     return String(decoding: value.utf8.map { $0 < space ? space : $0 }, as: UTF8.self)
 }
