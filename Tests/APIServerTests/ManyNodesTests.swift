@@ -1,6 +1,7 @@
 // The parts of the API server that keep the cost of thousands of nodes low: resumed watches and lease renewals.
 import API
 import APIServer
+import KVCore
 import NIOCore
 import NIOEmbedded
 import NetHTTP
@@ -105,6 +106,20 @@ struct ManyNodesTests {
         }
         #expect(changes == [["metadata": patched["metadata"] ?? .null]])
         await server.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `the metadata without managers has everything else`(hasManagers: Bool) throws {
+        var metadata: JSON = [
+            "name": "m", "uid": "u", "resourceVersion": "7",
+            "annotations": ["a": "b", "managedFields": "[]"],
+            "ownerReferences": [["uid": "o"]], "finalizers": ["orphan"]
+        ]
+        let expected: JSON = metadata
+        if hasManagers { metadata["managedFields"] = [["manager": "kubectl"]] }
+        let value: [UInt8] = StoredObject.encode(["metadata": metadata, "managedFields": [1]])
+        let stored: StoredObject = try #require(StoredObject(value, revision: Revision(7)))
+        #expect(stored.metadataWithoutManagers == expected)
     }
 
     @Test func `renewals that follow another one wait for the end of its interval`() async throws {

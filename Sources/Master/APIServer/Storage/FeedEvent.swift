@@ -49,12 +49,10 @@ final class FeedObject {
         return json
     }
 
-    /// An object with only the member `metadata`, which is the same in all versions of a resource.
+    /// An object with only the member `metadata`, which is the same in all versions of a resource. It may lack the
+    /// `managedFields`, which the garbage collector does not read.
     var metadataTree: JSON {
-        if let metadata = cachedTree?["metadata"] { return ["metadata": metadata] }
-        var buffer = ByteBuffer()
-        stored.writeMetadata(into: &buffer)
-        return ["metadata": Wire.parse(buffer) ?? .null]
+        ["metadata": cachedTree?["metadata"] ?? stored.metadataWithoutManagers ?? .null]
     }
 }
 
@@ -86,7 +84,7 @@ final class FeedEvent {
 
     /// The bytes of this event, made by `make` the first time.
     func bytes(_ key: EncodingKey, _ make: () -> ByteBuffer) -> ByteBuffer {
-        if let cached = encoded.first(where: { $0.key == key }) { return cached.bytes }
+        for index in encoded.indices where encoded[index].key == key { return encoded[index].bytes }
         let newBytes = make()
         encoded.append((key, newBytes))
         return newBytes

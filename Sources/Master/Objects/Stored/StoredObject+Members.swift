@@ -2,6 +2,8 @@
 // relies on `encode`, which writes all stored JSON without spaces between tokens. Corrupt JSON gives nil and never
 // traps.
 import API
+import KVCore
+import NIOCore
 
 extension StoredObject {
     /// The JSON text of a top-level member other than `metadata`, such as `spec`.
@@ -17,6 +19,25 @@ extension StoredObject {
         let (bytes, start) = text
         let offset = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes)
         return offset.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.stringMap ?? [:]
+    }
+
+    /// The metadata as a tree, with the resourceVersion and without `managedFields`, which are often most of its text.
+    package var metadataWithoutManagers: JSON? {
+        let (bytes, start) = text
+        let (first, splice): (Int, Int) = (start + Self.metadataStart, start + resourceVersionOffset)
+        // `encode` writes `managedFields` last.
+        let managers: Int? = Self.value(of: "managedFields", after: first, in: bytes)
+        let end: Int = managers.map { $0 - #","managedFields":"#.utf8.count } ?? start + metadataEnd - 1
+        guard splice <= end else { return nil }
+        var buffer: ByteBuffer = ByteBuffer()
+        buffer.reserveCapacity(end - first + Self.spliceBytesMax)
+        buffer.writeBytes(bytes[first..<splice])
+        buffer.writeStaticString(",\"resourceVersion\":\"")
+        buffer.writeDecimal(revision.rawValue)
+        buffer.writeStaticString("\"")
+        buffer.writeBytes(bytes[splice..<end])
+        buffer.writeStaticString("}")
+        return Wire.parse(buffer)
     }
 
     /// The object's `spec.nodeName`; empty if it has none.
