@@ -57,7 +57,9 @@ package struct ListScan {
         var (left, bytes): (Int, Int) = (page ?? shortObjectsMax, 0)
         view.forEachStored(range) { record in
             left -= 1
-            let object: StoredObject? = record.isEncrypted ? nil : StoredObject(record.value, revision: .zero)
+            // Only a compressed value is much smaller than its JSON.
+            let isCompressed: Bool = !record.isEncrypted && !StoredObject.isPlainText(record.value)
+            let object: StoredObject? = isCompressed ? StoredObject(record.value, revision: .zero) : nil
             bytes += object?.textBytes ?? record.value.count
             return left > 0 && bytes <= shortBytesMax
         }
