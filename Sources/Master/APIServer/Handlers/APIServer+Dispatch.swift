@@ -7,8 +7,9 @@ import Synchronization
 
 extension APIServer {
     func dispatch(_ exchange: Exchange) {
+        let hasGroup: Bool = exchange.path.path.utf8.starts(with: "/apis/".utf8)
         // Each call returns true if it takes the request: for an aggregated API server, or for `metrics.k8s.io`.
-        if exchange.path.path.hasPrefix(bytes: "/apis/"), respondRemote(exchange) || respondUsage(exchange) { return }
+        if hasGroup, respondRemote(exchange) || respondUsage(exchange) { return }
         guard exchange.path.isResource else {
             return respondNonResource(exchange, isDraining: draining.load(ordering: .acquiring), health)
         }

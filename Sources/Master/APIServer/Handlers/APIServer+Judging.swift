@@ -27,7 +27,7 @@ extension APIServer {
             case .success(let judged): (exchange.attributes.user, exchange.state) = (judged.user, judged.state)
             }
             // The kinds of the core group never change.
-            if case .confirmed(let state) = exchange.state, !exchange.path.path.hasPrefix(bytes: "/api/") {
+            if case .confirmed(let state) = exchange.state, !exchange.path.path.utf8.starts(with: "/api/".utf8) {
                 let view = state.view()
                 remoteAPIs.catchUp(with: view)
                 catalogue.catchUp(with: view)

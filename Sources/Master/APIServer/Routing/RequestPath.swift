@@ -25,12 +25,12 @@ package struct RequestPath: Sendable, Hashable {
     /// the name in a field selector `metadata.name=x`; it counts as the object's name in a list or watch.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
         // Splits bytes, not characters, because Swift treats a slash and a following combining mark as one character.
-        let encoded = target.utf8.prefix { $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") }
+        let encoded = Array(target.utf8).prefix { $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") }
         guard let decoded = percentDecoded(Array(encoded)) else { return nil }
         var segments = decoded.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).dropFirst()
             .map { String(decoding: $0, as: UTF8.self) }
         if segments.contains(where: { $0 == "." || $0 == ".." }) { return nil }
-        let path = "/" + segments.joined(separator: "/")
+        let path = segments.isEmpty ? "/" : String(decoding: decoded.drop { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         var request = RequestPath(isResource: false, verb: method.lowercased(), path: path)
         while segments.last == "" { segments.removeLast() }
         guard let parts = request.parseGroupVersion(segments) else { return request }

@@ -14,8 +14,8 @@ enum PrettyJSON {
         if let value = request.query("pretty"), !value.isEmpty {
             return ["1", "t", "T", "true", "True", "TRUE"].contains(value)
         }
-        guard let agent = request.header("user-agent") else { return false }
-        return agent.hasPrefix(bytes: "curl") || agent.hasPrefix(bytes: "Wget") || agent.hasPrefix(bytes: "Mozilla/5.0")
+        guard let agent = request.header("user-agent")?.utf8 else { return false }
+        return ["curl", "Wget", "Mozilla/5.0"].contains { agent.starts(with: $0.utf8) }
     }
 
     /// `compact` is valid JSON without spaces between its tokens.

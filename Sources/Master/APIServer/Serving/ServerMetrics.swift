@@ -116,9 +116,10 @@ final class RequestObserver: Sendable {
                 "apiserver", dryRun, labels.group, labels.resource, labels.scope, labels.subresource, labels.verb,
                 labels.version
             ])
-        metrics.recordIfThrottled(status, labels.list)
+        let list: [String] = labels.list
+        metrics.recordIfThrottled(status, list)
         if elapsed >= SlowRequests.secondsMin { slowRequests.log(exchange, status: status, seconds: elapsed) }
-        if bytes > 0 { metrics.responseSizes.observe(Double(bytes), labels.list) }
+        if bytes > 0 { metrics.responseSizes.observe(Double(bytes), list) }
     }
 
     /// Records that the request has waited for a seat since `start`.
@@ -158,11 +159,10 @@ final class RequestObserver: Sendable {
         init(_ exchange: Exchange) {
             let attributes = exchange.attributes
             verb = Self.verb(attributes, exchange.request)
-            // `subresourceNames` includes "", for the resource itself.
             guard attributes.isResourceRequest,
-                exchange.renderer.schema.resource(
-                    GroupVersionResource(attributes.group, attributes.version, attributes.resource))?.subresourceNames
-                    .contains(attributes.subresource) ?? false
+                let known = exchange.renderer.schema.resource(
+                    GroupVersionResource(attributes.group, attributes.version, attributes.resource)),
+                attributes.subresource.isEmpty || known.subresourceNames.contains(attributes.subresource)
             else { return }
             group = attributes.group
             resource = attributes.resource

@@ -64,7 +64,7 @@ package struct WritePlacement: Sendable {
         let body: ByteBuffer = request.body
         guard ["create", "update", "patch"].contains(verb), body.readableBytes <= bytesMax else { return false }
         let type: String = request.header("content-type") ?? ""
-        if type.hasPrefix(bytes: PatchType.apply.rawValue) {
+        if type.utf8.starts(with: PatchType.apply.rawValue.utf8) {
             return !body.readableBytesView.contains(UInt8(ascii: "*"))
         }
         return [
