@@ -28,7 +28,7 @@ everywhere tern doctor
 
 step "a master is stopped: the commands on its machine ask the others"
 on three systemctl stop tern-master
-eventually 20 on three sh -c 'tern status && tern history && tern doctor | grep "verdict: at risk"'
+eventually 20 on three sh -c 'tern status && tern history && tern doctor | grep "^trouble master three:.*master-down"'
 on three systemctl start tern-master
 eventually 60 on three tern doctor
 
@@ -39,7 +39,7 @@ eventually 20 kubectl create configmap written-without-one --request-timeout=5s
 for name in two three; do eventually 30 ask $name; done
 on two tern status
 on two tern doctor >"$work/last.out" && fail "tern doctor does not miss the machine"
-grep -q 'master one' "$work/last.out" || fail "tern doctor does not name the machine: $(cat "$work/last.out")"
+grep -q '^trouble master one:' "$work/last.out" || fail "tern doctor does not name the machine: $(cat "$work/last.out")"
 
 step "the machine is back"
 boot one 10.99.0.1
