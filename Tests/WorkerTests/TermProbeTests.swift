@@ -63,4 +63,18 @@ struct TermProbeTests {
         masters.terms.withLock { $0[1] = nil }
         #expect(await probe.check(Backend(host: "m", port: 1), within: .milliseconds(20)) == health)
     }
+
+    @Test func `an election that ends after the first question is noticed while the master is silent`() async {
+        let isSilent = Atomic(false)
+        let questions = Atomic(0)
+        let probe = TermProbe { backend, _, _ in
+            guard isSilent.load(ordering: .relaxed) else { return (.healthy, 5) }
+            if backend.port == 2 { return (.healthy, questions.add(1, ordering: .relaxed).newValue < 3 ? 5 : 6) }
+            do { try await Task.sleep(for: .seconds(30)) } catch { return (.failed, nil) }
+            return (.healthy, 5)
+        }
+        #expect(await round(probe) == .healthy)
+        isSilent.store(true, ordering: .relaxed)
+        #expect(await probe.check(Backend(host: "m", port: 1), within: .milliseconds(20)) == .replaced)
+    }
 }

@@ -39,9 +39,13 @@ package final class TermProbe: Sendable {
         let answer: MasterProbe.Answer = await withTaskGroup(of: MasterProbe.Answer?.self) { group in
             group.addTask { await self.ask(backend, elsewhere == LeaderHeader.noTerm ? nil : elsewhere, timeout) }
             group.addTask {
-                // An election is usually over by then.
-                do { try await Task.sleep(for: .nanoseconds(timeout.nanoseconds / 2)) } catch { return nil }
-                return await isReplaced() ? (.replaced, nil) : nil
+                // The election may end at any time while the master is silent. Its answer or failure cancels this.
+                let limit: Duration = .nanoseconds(timeout.nanoseconds)
+                do {
+                    try await Task.sleep(for: limit / 3)
+                    while await !isReplaced() { try await Task.sleep(for: limit / 8) }
+                } catch { return nil }
+                return (.replaced, nil)
             }
             defer { group.cancelAll() }
             for await case let first? in group { return first }
