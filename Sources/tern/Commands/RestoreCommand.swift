@@ -92,7 +92,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let plan: Plan = try await fetched(into: workDirectory).plan(in: workDirectory)
         let hasSavedName: Bool = try name == nil && (kubeadmPki != nil || machine.settings(.master) == nil)
         try replaceData(plan, using: workDirectory)
-        try printRoles(plan, hasSavedName: hasSavedName)
+        printRoles(plan, hasSavedName: hasSavedName)
         try printStanding(plan)
         let isStarted = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
         if !isStarted { printLine("Start the master as root:\n  \(machine.manualStartCommand(.master))") }
@@ -104,7 +104,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     /// Says which name the master has, and whether the machine runs pods. `hasSavedName` means that the name is the
     /// backup's, because neither `--name` nor this machine's settings gave one.
-    private func printRoles(_ plan: Plan, hasSavedName: Bool) throws {
+    private func printRoles(_ plan: Plan, hasSavedName: Bool) {
         let named: String = "This master's name is \(plan.settings["--name"] ?? "")"
         printLine(
             hasSavedName
@@ -112,9 +112,9 @@ struct RestoreCommand: AsyncParsableCommand {
                     + "'systemctl stop tern-master' and repeat this command with --name NAME."
                 : "\(named).")
         printLine(
-            try machine.settings(.worker) == nil
-                ? "This machine is no worker, so it runs no pods. To make it one, add --worker to 'tern init'."
-                : "This machine stays a worker.")
+            Files.exists(machine.settingsFile(.worker))
+                ? "This machine stays a worker."
+                : "This machine is no worker, so it runs no pods. To make it one, add --worker to 'tern init'.")
     }
 
     /// Rehearses the restore on a new machine: it uses the backup's settings, and none of this machine's directories.
