@@ -74,6 +74,8 @@ struct TermProbeTests {
             return (.healthy, 5)
         }
         #expect(await round(probe) == .healthy)
+        // A third master falls silent together with the first.
+        #expect(await probe.check(Backend(host: "m", port: 3), within: .seconds(1)) == .healthy)
         isSilent.store(true, ordering: .relaxed)
         #expect(await probe.check(Backend(host: "m", port: 1), within: .milliseconds(20)) == .replaced)
     }

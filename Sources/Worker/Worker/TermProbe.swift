@@ -32,20 +32,22 @@ package final class TermProbe: Sendable {
         let last: UInt64? = others.removeValue(forKey: backend)
         // The balancer must already avoid a master that is to dismiss its clients, or they would come back.
         let elsewhere: UInt64? = last == LeaderHeader.noTerm ? others.values.max() : nil
-        let isReplaced: @Sendable () async -> Bool = { [others] in
+        let isReplaced: @Sendable ([Backend]) async -> Bool = { masters in
             guard let last, last != LeaderHeader.noTerm else { return false }
-            return await self.haveElected(Array(others.keys), after: last, within: timeout)
+            return await self.haveElected(masters, after: last, within: timeout)
         }
         let answer: MasterProbe.Answer = await withTaskGroup(of: MasterProbe.Answer?.self) { group in
             group.addTask { await self.ask(backend, elsewhere == LeaderHeader.noTerm ? nil : elsewhere, timeout) }
-            group.addTask {
-                // The election may end at any time while the master is silent. Its answer or failure cancels this.
-                let limit: Duration = .nanoseconds(timeout.nanoseconds)
-                do {
-                    try await Task.sleep(for: limit / 3)
-                    while await !isReplaced() { try await Task.sleep(for: limit / 8) }
-                } catch { return nil }
-                return (.replaced, nil)
+            // The election may end at any time while the master is silent, and another one may be silent too.
+            let limit: Duration = .nanoseconds(timeout.nanoseconds)
+            for other in others.keys {
+                group.addTask {
+                    do {
+                        try await Task.sleep(for: limit / 3)
+                        while await !isReplaced([other]) { try await Task.sleep(for: limit / 8) }
+                    } catch { return nil }
+                    return (.replaced, nil)
+                }
             }
             defer { group.cancelAll() }
             for await case let first? in group { return first }
@@ -54,13 +56,14 @@ package final class TermProbe: Sendable {
         terms.withLock { $0[backend] = answer.term.map { (term: $0, time: .now()) } }
         if answer.term == LeaderHeader.noTerm { return .cutOff }
         guard answer.health == .failed else { return answer.health }
-        return await isReplaced() ? .replaced : .failed
+        return await isReplaced(Array(others.keys)) ? .replaced : .failed
     }
 
     private func haveElected(_ masters: [Backend], after term: UInt64, within timeout: TimeAmount) async -> Bool {
         await withTaskGroup(of: UInt64?.self) { group in
             for master in masters { group.addTask { await self.ask(master, nil, timeout).term } }
-            return await group.reduce(false) { $0 || ($1 ?? LeaderHeader.noTerm) > term }
+            defer { group.cancelAll() }
+            return await group.contains { ($0 ?? LeaderHeader.noTerm) > term }
         }
     }
 
