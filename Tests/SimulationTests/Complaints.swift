@@ -4,9 +4,12 @@ import Simulation
 /// The complaint must contain one of these texts.
 func complaints(of bug: PlantedBug) -> [String] {
     switch bug {
-    case .acknowledgesBeforeSync, .commitsUnacknowledged, .commitsByNewHalf, .ignoresLogInVotes, .commitsOldTerms,
-        .corruptIsShort, .takesReadErrorForEnd:
+    case .acknowledgesBeforeSync, .commitsUnacknowledged, .commitsByNewHalf, .ignoresLogInVotes, .corruptIsShort,
+        .takesReadErrorForEnd:
         ["is not durable on a quorum", "lacks committed", "was changed", "forgot"]
+    // A member can notice by itself that a later leader contradicts what it has committed.
+    case .commitsOldTerms:
+        ["is not durable on a quorum", "lacks committed", "was changed", "forgot", "has another history at entry"]
     case .ignoresLogInPreVotes: ["gave a pre-vote to"]
     case .countsStaleVotes: ["has two leaders"]
     case .readsWithoutRound, .readsBeforeApplied: ["stale read"]
@@ -20,8 +23,8 @@ func complaints(of bug: PlantedBug) -> [String] {
             "takes its log for damaged", "was changed", "lacks committed", "is not durable on a quorum",
             "watches tell different things"
         ]
-    case .appliesBeforeEffects, .trustsState, .sendsNoSessions, .sendsNoLeases:
-        ["another state at", "watches tell different things"]
+    case .appliesBeforeEffects, .sendsNoSessions, .sendsNoLeases: ["another state at", "watches tell different things"]
+    case .trustsState: ["another state at", "watches tell different things", "uses a state that it had marked as wrong"]
     case .compactsAheadOfCheckpoint, .checkpointsWithoutSync, .forgetsUnfolded, .retriesStateSync:
         [
             "takes its state for damaged", "another state at", "watches tell different things",

@@ -116,7 +116,8 @@ func `a planted bug is found`(_ bug: PlantedBug) {
     // Few worlds show these: earlier seeds find nothing and only take time.
     let starts: [PlantedBug: UInt64] = [
         .forgetsPromises: 230, .commitsOldTerms: 52, .countsStaleVotes: 33, .readsWithoutRound: 27,
-        .truncatesBelowMark: 43, .retriesStateSync: 23, .driftsBeyondBound: 30, .corruptIsShort: 3
+        .truncatesBelowMark: 43, .retriesStateSync: 23, .driftsBeyondBound: 30, .corruptIsShort: 3,
+        .appliesBeforeEffects: 3
     ]
     let first = starts[bug] ?? 1
     let report = Simulation.run(first: first, count: seeds, planted: bug, weather: weather)
