@@ -23,9 +23,11 @@ is_erased() { # NAME: no key, token, backup or process
   ! on "$1" sh -c 'grep -rlsE -D skip "PRIVATE KEY|client-key-data|^eyJ" /etc/tern /var/lib/tern /var/lib/kubelet /run /tmp
     find /var/backups/tern /var/lib/tern /etc/tern -mindepth 1 ! -name mine 2>/dev/null; pgrep -a "^tern|d-shim"' | grep .
 }
-replace() { # LOST NEW
+replace() { # LOST NEW [PATTERN]: with a pattern, a first join is killed when it has printed that
   eventually 90 on $server tern replace "$1"
-  on "$2" sh -c "$(on $server tern replace "$1" | grep 'tern join')"
+  joining=$(on $server tern replace "$1" | grep 'tern join')
+  [ $# = 2 ] || interrupt "$2" "$3" "$joining"
+  on "$2" sh -c "$joining"
   ready "$1"
 }
 
@@ -182,7 +184,8 @@ try_replacements() {
   power_off blue
   refused 'nothing was changed' config set masters --timeout 10s -- --event-ttl 24h
   eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
-  replace blue spare
+  replace blue spare 'Created symlink'
+  on spare grep -q "//$api:" /etc/tern/kubeconfig || fail "a repeated join has not written the shared address"
   bare blue 3
   refused 'add --local' on blue tern remove blue --yes
   on blue sh -c 'tern stop && tern remove blue --local --yes'

@@ -78,11 +78,17 @@ struct MasterJoin {
             try await connection.controlPlaneNames(), port: "\(servers[0].port)", identity: identity, seconds: 3)
         let settings = try await registerMember(connection, previousSettings)
         await connection.client.shutdown()
-        try progress.record(.joined)
-        try await start(settings)
-        if let sharedServer, Files.exists("\(machine.configDir)/kubeconfig") {
+        // A repeated command only starts the master once the join is recorded, so the kubeconfig comes first.
+        if let sharedServer {
+            try machine.writeKubeconfig(server: "https://\(ownServer(settings))")
             try machine.redirectKubeconfig(to: sharedServer)
         }
+        try progress.record(.joined)
+        try await start(settings)
+    }
+
+    private func ownServer(_ settings: ServiceFlags) -> String {
+        "\(address.bracketed):\(settings["--secure-port"] ?? "6443")"
     }
 
     /// Whether the settings are those that this command wrote.
@@ -270,8 +276,7 @@ struct MasterJoin {
     private func start(_ settings: ServiceFlags) async throws {
         MachineFirewall.printPortCommand(settings)
         let isStarted = try machine.startUnlessActive(.master, alsoStarting: ["tern-backup.timer"])
-        let port = settings["--secure-port"] ?? "6443"
-        let connection = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()
+        let connection = try ClusterAccess(identity: identity, servers: [ownServer(settings)]).open()
         let isReady = try await connection.waitUntilReady(seconds: isStarted ? Self.readyTimeoutSeconds : 0)
         // Without systemd, the operator must start the master. It is ready here only if this is a repeated command.
         if !isReady && !isStarted {
@@ -290,7 +295,7 @@ struct MasterJoin {
             throw CommandFailure(
                 "the master is not ready; repeat this command when it is:\n" + machine.logTail(.master))
         }
-        try machine.writeKubeconfig(server: "https://\(address.bracketed):\(port)")
+        try machine.writeKubeconfig(server: "https://\(ownServer(settings))")
         printLine("The master \(name) is ready; the cluster has \(count) masters.")
         if count == 2 { printLine("With two masters the cluster stops when either fails. Join a third one.") }
     }
