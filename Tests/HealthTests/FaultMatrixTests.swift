@@ -148,7 +148,7 @@ struct FaultMatrixTests {
         observer.watch(scene, seconds: 30)
         #expect(observer.verdict.labels == ["master-down m3", "node-down m3", "node-down w1"])
         for finding in observer.verdict.findings {
-            #expect(finding.remedy.hasSuffix(finding.subject == "m3" ? "tern replace m3" : "kubectl delete node w1"))
+            #expect(finding.remedy.hasSuffix(finding.subject == "m3" ? "tern replace m3" : "tern remove w1 --lost"))
         }
     }
 

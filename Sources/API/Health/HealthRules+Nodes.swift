@@ -68,11 +68,11 @@ extension HealthRules {
         }
     }
 
-    /// A master's Node must stay, because `tern replace` gives its labels and its role to the new machine.
+    /// The Node must not be deleted by hand: `tern replace` gives its labels and its role to the new machine.
     private func loss(of node: NodeEvidence) -> String {
-        evidence.masters.contains { $0.name == node.name }
-            ? "if its machine is lost: tern replace \(node.name)"
-            : "if the machine is gone for good: kubectl delete node \(node.name)"
+        let replacement: String = "if its machine is lost: tern replace \(node.name)"
+        return evidence.masters.contains { $0.name == node.name }
+            ? replacement : "\(replacement); to do without it: tern remove \(node.name) --lost"
     }
 
     private func faults(of node: NodeEvidence) -> [Symptom] {

@@ -100,7 +100,7 @@ def follow_verdict(cluster: Cluster, tried: set[str]) -> None:
                 print(f"      remedy {key}", flush=True)
                 cluster.attempt(machine, f"timeout 90 {command[0]}")
             lost = cluster.step.name
-            is_given_up = re.search(rf"(tern replace|kubectl delete node) {lost}", remedy)
+            is_given_up = re.search(rf"tern replace {lost}", remedy)
             is_last_resort = earlier or not command
             if is_given_up and is_last_resort and cluster.step.kind is Kind.ROLLBACK and lost not in tried:
                 tried.add(lost)
