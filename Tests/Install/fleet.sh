@@ -23,11 +23,9 @@ is_erased() { # NAME: no key, token, backup or process
   ! on "$1" sh -c 'grep -rlsE -D skip "PRIVATE KEY|client-key-data|^eyJ" /etc/tern /var/lib/tern /var/lib/kubelet /run /tmp
     find /var/backups/tern /var/lib/tern /etc/tern -mindepth 1 ! -name mine 2>/dev/null; pgrep -a "^tern|d-shim"' | grep .
 }
-replace() { # LOST NEW [PATTERN]: with a pattern, a first join is killed when it has printed that
+replace() { # LOST NEW
   eventually 90 on $server tern replace "$1"
-  joining=$(on $server tern replace "$1" | grep 'tern join')
-  [ $# = 2 ] || interrupt "$2" "$3" "$joining"
-  on "$2" sh -c "$joining"
+  on "$2" sh -c "$(on $server tern replace "$1" | grep 'tern join')"
   ready "$1"
 }
 
@@ -184,7 +182,12 @@ try_replacements() {
   power_off blue
   refused 'nothing was changed' config set masters --timeout 10s -- --event-ttl 24h
   eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
-  replace blue spare 'Created symlink'
+  eventually 90 on $server tern replace blue
+  joining=$(on $server tern replace blue | grep 'tern join')
+  on spare systemctl mask --runtime tern-master   # the first join ends when it starts the master
+  case $(on spare sh -c "$joining" 2>&1) in *'is ready'*) fail "the masked master has started" ;; esac
+  on spare systemctl unmask --runtime tern-master
+  on spare sh -c "$joining"; ready blue
   on spare grep -q "//$api:" /etc/tern/kubeconfig || fail "a repeated join has not written the shared address"
   bare blue 3
   refused 'add --local' on blue tern remove blue --yes
