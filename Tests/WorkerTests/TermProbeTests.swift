@@ -70,7 +70,7 @@ struct TermProbeTests {
         let probe = TermProbe { backend, _, _ in
             guard isSilent.load(ordering: .relaxed) else { return (.healthy, 5) }
             if backend.port == 2 { return (.healthy, questions.add(1, ordering: .relaxed).newValue < 3 ? 5 : 6) }
-            do { try await Task.sleep(for: .seconds(30)) } catch { return (.failed, nil) }
+            do { try await Task.sleep(for: .seconds(600)) } catch { return (.failed, nil) }
             return (.healthy, 5)
         }
         #expect(await round(probe) == .healthy)
