@@ -48,6 +48,8 @@ import Testing
         let answers = { (second: Int) in all((12..<42).contains(second) ? "node-down w1" : nil) }
         #expect(play("power@all", fails: 10..<55, answers: answers) == [])
         #expect(play("power@all", fails: 10..<57, answers: answers).count == 1)
+        #expect(play("certificate@workers", fails: 10..<55, answers: answers) == [])
+        #expect(play("certificate@workers", fails: 10..<57, answers: answers).count == 1)
         #expect(play("power@all", probe: .api, fails: 10..<45, answers: answers).count == 1)
         #expect(play("isolate@worker", fails: 10..<45, answers: answers).count == 1)
     }

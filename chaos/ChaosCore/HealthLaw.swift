@@ -157,7 +157,7 @@ package struct HealthLaw: Sendable {
                 && now - strike.began < noticeMilliseconds + graceMilliseconds
         }
         return now - ended < noticeMilliseconds
-            && faults.contains { [.kill, .power].contains($0.kind) && $0.touchesWorkers }
+            && faults.contains { [.kill, .power, .certificate].contains($0.kind) && $0.touchesWorkers }
     }
 
     private static func killsOneMaster(_ strike: Strike) -> Bool {
