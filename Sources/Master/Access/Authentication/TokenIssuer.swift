@@ -134,7 +134,7 @@ package final class TokenIssuer: Sendable {
     }
 }
 
-/// What follows from a token's text alone, and so never changes.
+/// A token with a valid signature. Its claims depend only on its text, so a cache may keep them.
 final class VerifiedToken: Sendable {
     let claims: JSON
     /// Not used for a legacy token, whose claims have another form.
