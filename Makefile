@@ -27,7 +27,7 @@ programs := .build/$(if $(filter 1,$(RELEASE)),release,debug)
 daily = @$(headers) && sh scripts/compile.sh .build/make.log $(kind) $(1)
 # The release build, quiet but for errors; what does not build is not run.
 quietly = @$(headers) && mkdir -p .build && { sh $(if $(is_cross),packaging/arm64/build.sh,scripts/build.sh release) $(1) > .build/make.log 2>&1 \
-	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
+	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; sh scripts/compiler.sh; exit 1; }; }
 
 # Packages are made from the release program, unless PROGRAM names another one.
 program = $(if $(filter $(built),$(PROGRAM)),$(call quietly,--product $(1)))
@@ -36,7 +36,7 @@ run_tests = .build/release/ternPackageTests.xctest --testing-library swift-testi
 export FILTER REPEAT RELEASE
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
 up: ## build and start three masters, and two workers if root can; repeat to repair: RELEASE=1 OPTIONS="--workers 3"
 	@sh scripts/up.sh $(OPTIONS)
@@ -46,7 +46,7 @@ down: ## remove the cluster and its data; installed packages stay
 
 build: ## the release build of every program; installs missing headers
 	@$(headers)
-	sh scripts/build.sh release
+	sh scripts/build.sh release || { sh scripts/compiler.sh; exit 1; }
 
 install: ## install the built program with units and documents: PREFIX=/usr/local DESTDIR=
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' PROGRAM='$(PROGRAM)' sh packaging/install.sh

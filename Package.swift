@@ -4,10 +4,10 @@
 import Foundation
 import PackageDescription
 
+/// A newer compiler may warn where this one does not, so no warning stops a build: see scripts/warnings.sh.
 let strict: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .treatAllWarnings(as: .error)
+    .enableUpcomingFeature("MemberImportVisibility")
 ]
 
 /// A backtrace needs lines; the places of variables slow the build down. A failed test names its line by itself.

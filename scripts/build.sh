@@ -72,6 +72,8 @@ own='TERN_(STAMP|FRONTEND|TOOLCHAIN|CLANG|MODULE_TIMES|TEST_TARGETS|WHOLE_MODULE
 for name in $(env | sed -n 's/^\([A-Za-z_][A-Za-z0-9_]*\)=.*/\1/p' | grep -vxE "$needed|$own"); do
   unwanted="${unwanted:-} -u $name"
 done
-# Package.swift gives Tern's own modules line tables.
+# Package.swift gives Tern's own modules line tables. The wrappers, the precompiled header and the single program of
+# all tests need the native build system, which is not the default from Swift 6.4 on.
 # shellcheck disable=SC2086 # a list of words
-exec env ${unwanted:-} swift build -c "$configuration" --scratch-path "$scratch" -debug-info-format none "$@"
+exec env ${unwanted:-} swift build --build-system native -c "$configuration" --scratch-path "$scratch" \
+  -debug-info-format none "$@"

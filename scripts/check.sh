@@ -10,7 +10,7 @@ sh scripts/packages.sh runner || echo "building without these packages"
 # A changed declaration compiles every test that imports its module again, so the other targets stay out of the build.
 TERN_TEST_TARGETS=
 [ -z "${FILTER:-}" ] || TERN_TEST_TARGETS=$(python3 scripts/test-targets.py "$FILTER")
-export TERN_TEST_TARGETS
+export TERN_TEST_TARGETS TERN_STRICT=1
 
 sh scripts/lint.sh changed >.build/lint.log 2>&1 &
 lint=$!

@@ -21,7 +21,11 @@ reporter=$!
 trap 'kill $reporter 2>/dev/null || true' EXIT
 trap 'exit 1' INT TERM
 
-sh scripts/build.sh "$@" >"$log" 2>&1 && exit 0
+sh scripts/warnings.sh before
+status=0
+sh scripts/build.sh "$@" >"$log" 2>&1 || status=$?
+sh scripts/warnings.sh after "$log" || [ $status != 0 ] || exit 1
+[ $status != 0 ] || exit 0
 grep -aE 'error:' "$log" | sort -u | head -n 40 | grep . >&2 || tail -n 20 "$log" >&2
-echo "the build failed; its whole output is in $log" >&2
+echo "The build failed; its whole output is in $log. $(sh scripts/compiler.sh)" >&2
 exit 1
