@@ -53,9 +53,28 @@ package struct Canary: Sendable {
                 "ttlSecondsAfterFinished": 0, "template": template
             ]
         ]
-        do throws(StatusError) { uid = try await client.create(.jobs, namespace: Self.namespace, job).uid } catch {
+        do { uid = try await Self.create(.jobs, job, with: client).uid } catch let error as StatusError {
             guard error.isAlreadyExists else { throw error }
             throw DrillError("another drill runs, or died less than \(Self.lifeSeconds) s ago")
+        }
+    }
+
+    /// Repeats a creation whose answer is lost. A random mark tells this object from another drill's of the same name.
+    private static func create(
+        _ resource: GroupVersionResource, _ object: JSON, with client: RESTClient
+    ) async throws -> JSON {
+        let mark: JSON = .string(String(UInt64.random(in: 0 ... .max), radix: 16))
+        var marked: JSON = object
+        marked["metadata", "annotations"] = [name: mark]
+        return try await Repetition.answer {
+            do throws(StatusError) {
+                return try await client.create(resource, namespace: namespace, marked)
+            } catch {
+                guard error.isAlreadyExists else { throw error }
+                let found: JSON = try await client.get(resource, namespace: namespace, name: object.name)
+                guard found["metadata", "annotations", name] == mark else { throw error }
+                return found
+            }
         }
     }
 
@@ -70,10 +89,10 @@ package struct Canary: Sendable {
     mutating func start(at places: [Place], image: String) async throws {
         if places.isEmpty { return }
         let spec: JSON = ["selector": [Self.name: .string(uid)], "ports": [["port": .int(Int64(Self.port))]]]
-        _ = try await client.create(.services, namespace: Self.namespace, object("Service", Self.name, spec))
+        _ = try await Self.create(.services, object("Service", Self.name, spec), with: client)
         for (number, place) in places.enumerated() {
             let pod: JSON = object("Pod", "\(Self.name)-\(number)", Self.podSpec(place, image))
-            pods.append(try await client.create(.pods, namespace: Self.namespace, pod).name)
+            pods.append(try await Self.create(.pods, pod, with: client).name)
         }
         let deadline: ContinuousClock.Instant = .now + .seconds(90)
         for (pod, place) in zip(pods, places) {

@@ -48,6 +48,7 @@ struct DrillCommand: AsyncParsableCommand {
 
     /// The node becomes NotReady, and is back before its pods are evicted or fenced.
     private static let workerSeconds: Int = 12
+    private static let mastersMin: Int = 3
     private static let healSeconds: Int = 120
     /// The holder of the shared address is frozen at least so long, which is time enough for the address to move.
     private static let holderSecondsMin: Int = 5
@@ -100,19 +101,13 @@ struct DrillCommand: AsyncParsableCommand {
         if let report { try Self.requireWritable(report) }
         if let junit { try Self.requireWritable(junit) }
         let machines: ClusterMachines = try connect()
-        let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
-        let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }.sorted {
-            $0.name < $1.name
-        }
-        guard masters.count >= 3 else {
+        let (masters, workers) = try await Repetition.answer { try await members(onceWhole: machines) }
+        guard masters.count >= Self.mastersMin else {
             throw CommandFailure("a drill needs three masters: this cluster has \(masters.count), and would stop")
         }
-        if let trouble = try await machines.waitUntilWhole(seconds: 10) {
-            throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
+        let address: String? = try await Repetition.answer {
+            try await machines.connection.controlPlaneNames().sharedAddress?.description
         }
-        let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        let workers: [MemberVersion] = nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) }
-        let address: String? = try await machines.connection.controlPlaneNames().sharedAddress?.description
         let faults: [Fault] = try faults(masters, workers, hasAddress: address != nil)
         let places: [Canary.Place] = try await survey(masters + workers, machines)
         for master in masters { try await requireNoUpgrade(of: master, machines) }
@@ -135,6 +130,28 @@ struct DrillCommand: AsyncParsableCommand {
         return try await drill.value
     }
 
+    /// The members as one look finds them. Throws unless that same look finds the cluster whole, or too small for a
+    /// drill: a master that did not answer would have no version.
+    private func members(
+        onceWhole machines: ClusterMachines
+    ) async throws -> (masters: [MemberVersion], workers: [MemberVersion]) {
+        let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
+        let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }
+        guard masters.count >= Self.mastersMin else { return (masters, []) }
+        let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        let untold: String? = facts.first { $0.version == nil }.map { "master \($0.name) does not tell its version" }
+        if let trouble = machines.trouble(facts, nodes) ?? untold {
+            throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
+        }
+        return (masters.sorted { $0.name < $1.name }, nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) })
+    }
+
+    private func facts(
+        of member: MemberVersion, _ machines: ClusterMachines, withInstalled: Bool = false
+    ) async throws -> JSON? {
+        try await Repetition.answer { try await machines.facts(of: member, withInstalled: withInstalled) }
+    }
+
     /// Leaves the file as it is, because the drill may not take place.
     static func requireWritable(_ path: String) throws {
         guard !Files.isDirectory(path) else { throw FileError("write", path, EISDIR) }
@@ -147,7 +164,7 @@ struct DrillCommand: AsyncParsableCommand {
     }
 
     private func requireNoUpgrade(of master: MemberVersion, _ machines: ClusterMachines) async throws {
-        let installed: String? = try await machines.facts(of: master, withInstalled: true)?["installed"]?.string
+        let installed: String? = try await facts(of: master, machines, withInstalled: true)?["installed"]?.string
         let refusal: String? = PendingUpgrade.refusal(
             master: master.name, running: Self.program(of: master), installed: installed)
         if let refusal { throw CommandFailure(refusal) }
@@ -192,7 +209,7 @@ struct DrillCommand: AsyncParsableCommand {
         var places: [Canary.Place] = []
         for member in members {
             let subject: String = "\(member.role.rawValue) \(member.name)"
-            guard let facts = try await machines.facts(of: member) else {
+            guard let facts = try await self.facts(of: member, machines) else {
                 throw CommandFailure("\(subject) runs a build without drills: tern upgrade plan")
             }
             if facts["drills"] != true, member.role == .master || member.name == worker {
@@ -259,7 +276,7 @@ struct DrillCommand: AsyncParsableCommand {
         let member: MemberVersion = try await target(of: fault, masters, machines, run)
         // A package may have been installed since the drill began.
         if fault.restarts { try await requireNoUpgrade(of: member, machines) }
-        let start: JSON? = try await machines.facts(of: member)?["start"]
+        let start: JSON? = try await facts(of: member, machines)?["start"]
         return try await run.strike(
             fault.name, member.name, touchesWorkers: member.role == .worker, movesAddress: fault.movesAddress
         ) {
@@ -276,7 +293,7 @@ struct DrillCommand: AsyncParsableCommand {
                 return trouble
             }
             guard fault.action != nil else { return nil }
-            return try await machines.facts(of: member)?["failure"]?.string.map { "the fault did not strike: \($0)" }
+            return try await facts(of: member, machines)?["failure"]?.string.map { "the fault did not strike: \($0)" }
         }
     }
 
@@ -293,12 +310,13 @@ struct DrillCommand: AsyncParsableCommand {
     }
 
     private func leader(among masters: [MemberVersion], _ machines: ClusterMachines) async throws -> MemberVersion {
-        for _ in 0..<20 {
+        try await Repetition.answer {
             let name: String? = try await machines.connection.fetchJSON("/tern/status", "its state")["leader"]?.string
-            if let leader = masters.first(where: { $0.name == name }) { return leader }
-            try await Task.sleep(for: .milliseconds(500))
+            guard let leader = masters.first(where: { $0.name == name }) else {
+                throw CommandFailure("no master leads")
+            }
+            return leader
         }
-        throw CommandFailure("no master leads")
     }
 
     /// A successor on a busy machine can miss its turn.

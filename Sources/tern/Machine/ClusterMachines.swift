@@ -68,6 +68,11 @@ struct ClusterMachines {
     private func trouble() async throws -> String? {
         let masters: [MasterFacts] = try await connection.masterFacts(identity: identity)
         let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+        return trouble(masters, nodes)
+    }
+
+    /// Why a cluster with these masters and nodes is not whole; nil if it is.
+    func trouble(_ masters: [MasterFacts], _ nodes: [JSON]) -> String? {
         let findings: [Finding] =
             Diagnosis.masters(masters, now: Timestamp.nowSeconds(), at: environment)
             + Diagnosis.nodes(nodes, at: environment)
