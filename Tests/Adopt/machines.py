@@ -92,10 +92,19 @@ def archive(files: dict[str, bytes | str]) -> bytes:
     return buffer.getvalue()
 
 
+def busybox() -> dict[str, bytes]:
+    """The program with its loader and libraries, if it has any: a sandbox does not see the machine's /usr."""
+    program = shutil.which("busybox", path=PATH) or "/bin/busybox"
+    listing = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    paths = [word for word in listing.split() if word.startswith("/")]
+    libraries = {"usr" + path.removeprefix("/usr"): Path(path).read_bytes() for path in paths}
+    return {"busybox": Path(program).read_bytes(), **libraries}
+
+
 def images(names: list[str]) -> bytes:
     layer = archive(
         {
-            "busybox": Path("/bin/busybox").read_bytes(),
+            **busybox(),
             "etc/protocols": b"tcp 6\nudp 17\nsctp 132\n",
             **{name: f"usr/{name}" for name in ["bin", "sbin", "lib", "lib64"]},
         }

@@ -21,7 +21,8 @@ enum PostgresImage {
         var image = ImageArchive(reference: reference, entrypoint: [])
         image.environment = ["PATH=\(folder)/bin:/bin"]
         var files = programs.map { "\(folder)/bin/\($0)" } + modules.map { "\(folder)/lib/\($0)" }
-        files += try libraries(of: files)
+        guard let busybox = Subprocess.find("busybox") else { throw TestClusterError(description: "no busybox") }
+        files += try libraries(of: files + [busybox])
         files += Files.names(in: share).map { "\(share)/\($0)" }.filter { !Files.isDirectory($0) }
         for part in ["timezonesets", "tsearch_data", "extension"] {
             let names = Files.names(in: "\(share)/\(part)").filter { part != "extension" || $0.hasPrefix("plpgsql") }
@@ -33,15 +34,17 @@ enum PostgresImage {
             let mode = access(file, X_OK) == 0 ? 0o755 : 0o644
             image.add(file: String(file.dropFirst()), try Files.read(file), mode: mode)
         }
-        image.add(file: "bin/busybox", try Files.read("/bin/busybox"), mode: 0o755)
-        for applet in ["sh", "rm", "mv", "sleep", "cat", "timeout"] { image.add(link: "bin/\(applet)", to: "busybox") }
+        image.add(file: "bin/busybox", try Files.read(busybox), mode: 0o755)
+        for applet in try Subprocess.run([busybox, "--list"]).split(separator: "\n") where applet != "busybox" {
+            image.add(link: "bin/\(applet)", to: "busybox")
+        }
         image.add(file: "etc/passwd", Array("postgres:x:\(user):\(user)::/tmp:/bin/sh\n".utf8))
         return image.archive()
     }
 
-    /// The paths that `ldd` prints, once each.
+    /// The paths that `ldd` prints, once each. It fails if one of the programs is static, and still lists the others.
     private static func libraries(of files: [String]) throws -> [String] {
-        let listing = try Subprocess.run(["ldd"] + files)
+        let listing = try Subprocess.attempt(["ldd"] + files).output
         let found = listing.split(separator: "\n").filter { !$0.hasSuffix(":") }.compactMap { line in
             line.split(whereSeparator: \.isWhitespace).first { $0.hasPrefix("/") }.map(String.init)
         }

@@ -6,8 +6,7 @@
 set -eu
 image=${IMAGE:-example.com/hello:1} start=${START:-'["/bin/start"]'}
 stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
-mkdir -p "$stage/layer/bin"
-cp "${BUSYBOX:-/bin/busybox}" "$stage/layer/bin/"
+sh "$(dirname "$0")/../Tools/busybox.sh" "$stage/layer" ${FILES:+links}
 if [ -n "${ADD:-}" ]; then
   cp "$ADD" "$stage/layer/bin/"
   [ ! -e /lib64/ld-linux-x86-64.so.2 ] || cp --parents /lib64/ld-linux-x86-64.so.2 "$stage/layer"
@@ -16,7 +15,6 @@ if [ -n "${FILES:-}" ]; then
   cp -rL --parents $FILES "$stage/layer"
   install -d -m 1777 "$stage/layer/tmp" "$stage/layer/etc"
   echo 'app:x:999:999::/tmp:/bin/sh' >"$stage/layer/etc/passwd"
-  ln -s busybox "$stage/layer/bin/sh"
 fi
 cat >"$stage/layer/bin/start" <<'SCRIPT'
 #!/bin/busybox sh

@@ -11,7 +11,7 @@ want=
 need() { command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
 need systemd-nspawn systemd-container; need debootstrap debootstrap; need ip iproute2; need nsenter util-linux
 need pgrep procps; need dnsmasq dnsmasq-base
-[ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
+need busybox busybox
 if [ -n "$want" ]; then
   echo "installing:$want"
   apt-get update >/dev/null

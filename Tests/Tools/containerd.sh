@@ -1,6 +1,6 @@
 #!/bin/bash
 # A private containerd for the kubelet's tests: its own directory, socket, network namespace and two small images made
-# from busybox-static. Nothing outside DIR and the namespace is touched.
+# from the machine's busybox. Nothing outside DIR and the namespace is touched.
 #   containerd.sh up DIR     prints what to export; then run the tests with: nsenter --net=/run/netns/tern-kubelet ...
 #   containerd.sh down DIR   ends everything that `up` started
 #   containerd.sh run COMMAND...   both around a command, which runs in the namespace with the variable set
@@ -9,6 +9,7 @@ action=${1:?up, down or run} netns=tern-kubelet
 if [ "$action" = run ]; then dir=$(mktemp -d /tmp/tern-runtime-XXXXXX) netns=${dir##*/}; shift
 else dir=$(realpath -m "${2:?directory}"); fi
 socket=$dir/containerd.sock
+architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 
 config() {
   cat <<EOF
@@ -29,10 +30,14 @@ state = "$dir/state"
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "${CNI_BIN:-/usr/lib/cni}"
     conf_dir = "$dir/cni"
+  [plugins."io.containerd.grpc.v1.cri".containerd]
+    snapshotter = "$snapshotter"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
       Root = "$dir/runc"
+[plugins."io.containerd.transfer.v1.local"]
+  unpack_config = [{ platform = "linux/$architecture", snapshotter = "$snapshotter" }]
 EOF
 }
 
@@ -48,21 +53,24 @@ EOF
 image() {
   local work=$dir/image digest
   rm -rf "$work" && mkdir -p "$work/root/bin" "$work/root/tmp" "$work/root/etc" "$work/out"
-  cp /bin/busybox "$work/root/bin/"
-  for name in $(/bin/busybox --list); do [ "$name" = busybox ] || ln -s busybox "$work/root/bin/$name"; done
+  sh "$(dirname "$0")/busybox.sh" "$work/root" links
   echo 'root:x:0:0::/:/bin/sh' > "$work/root/etc/passwd"
   tar -C "$work/root" --sort=name --owner=0 --group=0 --mtime=@0 -cf "$work/out/layer.tar" .
   digest=$(sha256sum "$work/out/layer.tar" | cut -d' ' -f1)
   printf '{"architecture":"%s","os":"linux","config":%s,"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' \
-    "$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')" "$2" "$digest" > "$work/out/config.json"
+    "$architecture" "$2" "$digest" > "$work/out/config.json"
   printf '[{"Config":"config.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$1" > "$work/out/manifest.json"
   tar -C "$work/out" -cf "$work/image.tar" manifest.json config.json layer.tar
-  ctr -a "$socket" -n k8s.io images import "$work/image.tar"
+  ctr -a "$socket" -n k8s.io images import --snapshotter "$snapshotter" "$work/image.tar"
   rm -rf "$work"
 }
 
 up() {
-  mkdir -p "$dir/cni"
+  mkdir -p "$dir/cni" "$dir"/trial/{lower,upper,work}
+  # As a worker does, where the folder carries no overlay mount.
+  snapshotter=overlayfs
+  (cd "$dir/trial" && unshare --mount mount -t overlay -o ro,lowerdir=lower,upperdir=upper,workdir=work overlay lower) \
+    2> /dev/null || snapshotter=native
   config > "$dir/config.toml"
   network > "$dir/cni/10-pods.conflist"
   ip netns add $netns

@@ -70,7 +70,7 @@ apply() { machine put m1 "$1" /opt/objects.yaml; on m1 'kubectl apply -f /opt/ob
 from_pod() { # WORKER COMMAND
   on "$master" "kubectl exec deployment/on-$1 --request-timeout=20s -- /bin/busybox timeout 5 /bin/busybox $2"
 }
-outside() { ip netns exec "$lan" timeout 5 /bin/busybox wget -Y off -q -O - "$@"; }
+outside() { ip netns exec "$lan" timeout 5 busybox wget -Y off -q -O - "$@"; }
 prints() { pattern=$1; shift; "$@" >"$out/answer" && grep "$pattern" "$out/answer"; }
 
 ingress() {
