@@ -256,9 +256,10 @@ package final class WorkerNode: Sendable {
             _ = CNIPlugins().linkIntoOneDirectory(logger)
             return nil
         }
-        let containerd = Containerd(
+        var containerd = Containerd(
             dataDirectory: configuration.dataDirectory, logFile: "\(configuration.dataDirectory)/containerd.log",
             proxy: configuration.pullProxy)
+        containerd.snapshotter = Snapshotter.choose(in: configuration.dataDirectory, logger)
         return ContainerdKeeper(
             containerd, node: configuration.name, client: patientClient, group: group, logger: logger)
     }

@@ -16,6 +16,7 @@ package struct Containerd: Sendable {
     var logFile: String
     package var proxy: PullProxy
     package var sandboxImage: String
+    var snapshotter: Snapshotter = .overlayfs
 
     package init(
         dataDirectory: String, logFile: String, proxy: PullProxy, sandboxImage: String = PauseImage.reference
@@ -90,7 +91,8 @@ package struct Containerd: Sendable {
     /// Imports the built-in pause image.
     func importSandboxImage() async throws {
         try Files.write(PauseImage.archive(), to: imageArchive)
-        let arguments: [String] = ["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import", imageArchive]
+        let arguments: [String] =
+            ["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import"] + snapshotter.importFlags + [imageArchive]
         try await TimedFileOperation.run("import", imageArchive) {
             _ = try Subprocess.run(arguments, timeoutSeconds: Self.importSecondsMax)
             try ImageDisk.sync("\(dataDirectory)/containerd/root")
@@ -131,7 +133,7 @@ package struct Containerd: Sendable {
               [plugins."io.containerd.grpc.v1.cri".registry]
                 config_path = "\(dataDirectory)/containerd/certs.d"
               [plugins."io.containerd.grpc.v1.cri".containerd]
-                snapshotter = "overlayfs"
+                snapshotter = "\(snapshotter.rawValue)"
                 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
                   runtime_type = "io.containerd.runc.v2"
                   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
@@ -139,6 +141,6 @@ package struct Containerd: Sendable {
                     Root = "/run/tern/containerd/runc"
                     SystemdCgroup = false
 
-            """
+            """ + snapshotter.transferSettings
     }
 }
