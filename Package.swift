@@ -88,11 +88,11 @@ func readme(in path: String) -> [String] {
     FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(path)/README.md") ? ["README.md"] : []
 }
 
-/// A library that has the name of its folder.
-func module(_ path: String, uses: String = "", without folders: String = "") -> Target {
+/// A library that has the name of its folder. It has the bytes of the `embedded` files in `PackageResources`.
+func module(_ path: String, uses: String = "", without folders: String = "", embedded: String = "") -> Target {
     .target(
         name: name(of: path), dependencies: dependencies(uses), path: path, exclude: readme(in: path) + words(folders),
-        swiftSettings: settings(name(of: path)))
+        resources: words(embedded).map { .embedInCode($0) }, swiftSettings: settings(name(of: path)))
 }
 
 /// The linker sends calls of the `functions` to their replacements, whose names begin with `__wrap_`.
@@ -261,7 +261,7 @@ let package = Package(
         module("chaos/ChaosCore"),
         module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI System NIOCore NIOPosix"),
         module("chaos/Envtest", uses: "API NetHTTP System Logging NIOCore"),
-        module("chaos/LocalHosts", uses: "API CLinux Operations System Worker NIOCore"),
+        module("chaos/LocalHosts", uses: "API CLinux Operations System Worker NIOCore", embedded: "host.sh"),
         module(
             "chaos/TestCluster",
             uses: """

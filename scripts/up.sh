@@ -11,31 +11,46 @@ version=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9][0-9.]*
 case $version in 6.[2-9]*|6.[1-9][0-9]*|[7-9].*) ;; *) fail "Swift 6.2 or later is needed; found $version" ;; esac
 . scripts/kind.sh
 
+# The first trial needs no packages, so that none is installed for hosts that cannot be made.
+try_hosts() {
+  obstacle=$($sudo sh scripts/namespaces.sh) || return 1
+  obstacle="the packages above are missing"
+  sh scripts/packages.sh build || return 1
+  [ -e .tern/port ] || obstacle=$($sudo sh scripts/namespaces.sh "$(pwd -P)")
+}
+
 # A cluster on loopback belongs to the user who started it. Any other one gets root where root can make its hosts.
-sudo='' needs=compile
+mkdir -p .tern/log .tern/bin
+sudo='' notice=''
 if grep -qs ^loopback .tern/shape || echo " $* " | grep -q ' --loopback '; then
-  stage "The masters will run on loopback."
-elif obstacle=$(sh scripts/namespaces.sh); then
-  needs=build
-elif [ "$(id -u)" != 0 ] && command -v sudo >/dev/null 2>&1 && sudo sh scripts/namespaces.sh; then
-  sudo=sudo needs=build
-elif [ -e .tern/port ]; then
-  fail "the hosts of the cluster in .tern are namespaces, which need root, but $obstacle"
+  notice="The masters run on loopback."
 else
-  stage "Namespaces cannot be made, because $obstacle. The masters will run on loopback, without workers: containers need root."
+  if [ "$(id -u)" != 0 ] && command -v sudo >/dev/null 2>&1 && sudo true; then sudo=sudo; fi
+  if ! try_hosts; then
+    [ ! -e .tern/port ] || fail "the hosts of the cluster in .tern are namespaces, which cannot be made, because $obstacle"
+    if echo " $* " | grep -qE ' --(workers[ =]+[1-9]|master-workers|worker-options)'; then
+      fail "workers cannot run here, because $obstacle: leave out their options"
+    fi
+    sudo='' notice="Workers cannot run here, because $obstacle. The masters run on loopback."
+    set -- --loopback "$@"
+  fi
+fi
+if [ -n "$notice" ]; then
+  stage "$notice"
+  sh scripts/packages.sh compile || fail "nothing was built, because these packages are missing"
 fi
 
-sh scripts/packages.sh $needs || fail "nothing was built, because these packages are missing"
-
-mkdir -p .tern/log .tern/bin
 command -v kubectl >/dev/null 2>&1 || [ -x .tern/bin/kubectl ] || stage "Fetching kubectl"
 sh scripts/kubectl.sh .tern/bin >/dev/null || stage "Going on without kubectl: install 1.31 or later yourself"
 
+compiler=$(sh scripts/compiler.sh)
+case $compiler in *"not tested"*) stage "$compiler" ;; esac
 stage "Making the $kind build with Swift $version"
 if [ ! -x $programs/tern ]; then
   minutes="about 12"; [ $kind = quick ] || minutes="about 35"
   stage "The first one compiles some 65 modules, in $minutes minutes on 2 cores, and takes 2 GB of disk."
 fi
 sh scripts/compile.sh .tern/log/build.log $kind --product tern
-stage "Built"
-exec $sudo $programs/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"} "$@"
+stage "Built${notice:+. $notice}"
+# sudo has a PATH of its own, which may lack a program that was found above.
+exec $sudo env "PATH=$PATH" $programs/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"} "$@"

@@ -9,9 +9,9 @@ struct ClusterShapeTests {
     private static let cases: [(ClusterShape.Request, existing: String, obstacle: String?, result: String)] = [
         (.init(), "", nil, whole), (.init(), "", "no root", plain), (.init(wantsLoopback: true), "", nil, plain),
         (.init(masters: 5, workers: 0), "", nil, "namespaces 5 0"), (.init(workers: 0), "", "no root", plain),
-        (.init(workers: 1), "", "no root", "workers need root"), (.init(masters: 0), "", nil, "--masters is from"),
+        (.init(workers: 1), "", "no root", "here, because no root"), (.init(masters: 0), "", nil, "--masters is from"),
         (.init(workers: -1), "", nil, "--masters is from"), (.init(), plain, nil, plain),
-        (.init(workers: 1), plain, nil, "runs on loopback"), (.init(), whole, "no root", "which need root"),
+        (.init(workers: 1), plain, nil, "runs on loopback"), (.init(), whole, "no root", "made, because no root"),
         (.init(workers: 3), whole, nil, "namespaces 3 3"), (.init(workers: 1), whole, nil, "can only gain"),
         (.init(masters: 5), whole, nil, "can only gain"), (.init(wantsLoopback: true), whole, nil, "are namespaces")
     ]

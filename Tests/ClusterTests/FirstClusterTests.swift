@@ -11,7 +11,7 @@ import Worker
 
 @Suite(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"), .timeLimit(.minutes(10)))
 struct FirstClusterTests {
-    private struct Newcomer {
+    struct Newcomer {
         let folder = Shell.temporaryDirectory()
         /// The words before `tern` that take rights away.
         var prefix = ""
@@ -59,6 +59,24 @@ struct FirstClusterTests {
             }
             return String(leader)
         }
+
+        func runPod(_ client: RESTClient) async throws {
+            let container: JSON = [
+                "name": "web", "image": "tern.local/web:1",
+                "readinessProbe": ["httpGet": ["port": 8080], "periodSeconds": 1]
+            ]
+            let spec: JSON = ["containers": [container]]
+            var last = ""
+            try await eventually("the pod answers: \(last)") {
+                do {
+                    let pods = try await client.list(.pods, namespace: "default", ListOptions()).items
+                    if let pod = pods.first { return pod["status", "containerStatuses"]?[0]?["ready"] == true }
+                    _ = try await client.create(
+                        .pods, namespace: "default", ["metadata": ["name": "web"], "spec": spec])
+                } catch { last = "\(error)" }
+                return false
+            }
+        }
     }
 
     @Test func `masters on loopback survive a killed and a frozen leader, and keep their data`() async throws {
@@ -74,6 +92,10 @@ struct FirstClusterTests {
                 try user.tern("\(remedy) \(master)")
                 try await eventually(user.attempt("doctor")) { user.attempt("doctor --quiet").isEmpty }
             }
+            // The drill's first look misses m2. It asks for a confirmation once all its conditions are met.
+            try user.tern("kill m2")
+            let drill = user.attempt("drill </dev/null & sleep 1; ./tern start m2; wait")
+            #expect(drill.contains("not confirmed"), "\(drill)")
             #expect(user.attempt("isolate m1").contains("'tern pause m1'"))
             #expect(user.attempt("up --masters 5").contains("--masters 3"))
             for master in ["m1", "m2", "m3"] { try user.tern("kill \(master)") }
@@ -109,7 +131,7 @@ struct FirstClusterTests {
     {
         let user = Newcomer(prefix: "setpriv \(rights)")
         try await user.withCluster("") { output, client in
-            #expect(output.prefix { $0 != "\n" }.contains("Namespaces cannot be made"))
+            #expect(output.prefix { $0 != "\n" }.contains("Workers cannot run here"))
             _ = try await user.survive("kill", client)
         }
     }
@@ -120,17 +142,7 @@ struct FirstClusterTests {
         try await user.withCluster("--workers 1") { output, client in
             #expect(!output.contains("an earlier program"))
             _ = try await user.survive("kill", client)
-            let spec: JSON = ["containers": [["name": "web", "image": "tern.local/web:1"]]]
-            var last = ""
-            try await eventually("the pod runs: \(last)") {
-                do {
-                    let pods = try await client.list(.pods, namespace: "default", ListOptions()).items
-                    if let pod = pods.first { return pod["status", "phase"] == "Running" }
-                    _ = try await client.create(
-                        .pods, namespace: "default", ["metadata": ["name": "web"], "spec": spec])
-                } catch { last = "\(error)" }
-                return false
-            }
+            try await user.runPod(client)
         }
     }
 

@@ -57,7 +57,7 @@ package struct ClusterShape: Hashable, Sendable {
     package var text: String { "\(hosting) \(masters) \(workers) \(apiPort) \(storePort) \(peerPort)\n" }
     package var ports: [Int] { [apiPort, storePort, peerPort] }
 
-    /// The shape with which the cluster starts. `obstacle` says why this process cannot make namespaces.
+    /// The shape with which the cluster starts. `obstacle` says why this process cannot make hosts of namespaces.
     package static func resolve(
         _ request: Request, existing: ClusterShape?, obstacle: String?
     ) throws(Refusal) -> ClusterShape {
@@ -75,7 +75,7 @@ package struct ClusterShape: Hashable, Sendable {
         }
         guard request.workers ?? 0 == 0 else {
             throw Refusal(
-                "workers need root and namespaces, but \(obstacle ?? "--loopback makes none"): leave out --workers")
+                "workers cannot run here, because \(obstacle ?? "--loopback makes no namespaces"): leave out --workers")
         }
         (shape.hosting, shape.workers) = (.loopback, 0)
         return shape
@@ -87,7 +87,9 @@ package struct ClusterShape: Hashable, Sendable {
         shape.workers = request.workers ?? workers
         switch hosting {
         case .namespaces:
-            if let obstacle { throw Refusal("this cluster's hosts are namespaces, which need root, but \(obstacle)") }
+            if let obstacle {
+                throw Refusal("this cluster's hosts are namespaces, which cannot be made, because \(obstacle)")
+            }
             if request.wantsLoopback { throw Refusal("this cluster's hosts are namespaces: \(Self.removal)") }
         case .loopback:
             if shape.workers > 0 { throw Refusal("this cluster runs on loopback, without workers: \(Self.removal)") }

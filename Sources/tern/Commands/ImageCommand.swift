@@ -1,6 +1,7 @@
 // `tern image load FILE...` loads image archives into every worker of the development cluster, elsewhere into the
 // worker of this machine; `tern image list` shows the images.
 import ArgumentParser
+import LocalHosts
 import Operations
 import Worker
 
@@ -53,7 +54,8 @@ extension ImageCommand {
     private static func developmentCluster() throws -> Layout? {
         let layout = try Layout.current(unlessInstalled: .worker)
         try layout?.requireNamespaces("'tern image'")
-        try requireRoot("to reach the workers' container runtime")
+        let reason = "to reach the workers' container runtime"
+        if let layout { try layout.requireRights(reason) } else { try requireRoot(reason) }
         if let layout, layout.nodes.isEmpty { throw CommandFailure("the cluster has no worker: tern up --workers 1") }
         return layout
     }
@@ -102,15 +104,24 @@ enum LocalWorkerImages {
         let file = "\(MachineServices.defaultSettingsDirectory)/worker.env"
         let settings = Files.exists(file) ? try ServiceFlags(.worker, file: Files.text(file))?.withKubeletFile() : nil
         let socket = try settings?["--container-runtime-endpoint"].map(socket) ?? Containerd.socket
+        let folder: String? = socket == Containerd.socket ? settings?["--data-dir"] : nil
         let output: String = try Subprocess.run(
-            ["ctr", "-a", socket, "-n", "k8s.io", "images"] + arguments, timeoutSeconds: ctrTimeoutSeconds)
+            ["ctr"] + ctrArguments(arguments, socket: socket, dataDirectory: folder), timeoutSeconds: ctrTimeoutSeconds)
         // containerd does not sync what it unpacks. Another runtime's folder is not known, so all disks are synced.
         if arguments.first == "import" {
-            let folder: String? = socket == Containerd.socket ? settings?["--data-dir"] : nil
             let place: [String] = folder.map { ["-f", "\($0)/containerd/root"] } ?? []
             try Subprocess.run(["sync"] + place, timeoutSeconds: ctrTimeoutSeconds)
         }
         return output
+    }
+
+    /// The arguments of `ctr` for `ctr images`. An import unpacks for the snapshotter of the worker's `dataDirectory`.
+    static func ctrArguments(_ arguments: [String], socket: String, dataDirectory: String?) -> [String] {
+        var arguments = arguments
+        if arguments.first == "import", let dataDirectory {
+            arguments.insert(contentsOf: Snapshotter(chosenIn: dataDirectory).importFlags, at: 1)
+        }
+        return ["-a", socket, "-n", "k8s.io", "images"] + arguments
     }
 
     /// Returns the socket path of an external containerd. Throws for other runtimes, which `ctr` cannot manage.
@@ -130,12 +141,16 @@ struct HostImages {
     var layout: Layout
     var host: Host
 
+    private static func ctr(inside pid: Int32) -> [String] {
+        ["nsenter", "-t", "\(pid)", "-m", "--", "env", "PATH=\(HostScript.searchPath)", "ctr"]
+    }
+
     /// Waits until the host's container runtime answers.
     func waitForRuntime(seconds: Int) async throws {
         let deadline = monotonicMilliseconds() + seconds * 1000
         while true {
             if let pid = HostProcess(layout: layout, host: host).initPid,
-                commandSucceeds(["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "version"])
+                commandSucceeds(Self.ctr(inside: pid) + ["-a", Containerd.socket, "version"])
             {
                 return
             }
@@ -159,8 +174,8 @@ struct HostImages {
             throw CommandFailure("\(host.name) does not run")
         }
         var command =
-            ["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "-n", "k8s.io", "images"]
-            + arguments
+            Self.ctr(inside: pid)
+            + LocalWorkerImages.ctrArguments(arguments, socket: Containerd.socket, dataDirectory: layout.data(host))
         // Opens the archive outside the host and passes it on standard input, because the host's overlay file system
         // may show an older file of that name, or none. In the shell, `$0` is the archive and `$@` the command.
         // containerd does not sync what it unpacks.

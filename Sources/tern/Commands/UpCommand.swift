@@ -46,22 +46,22 @@ struct UpCommand: AsyncParsableCommand {
         return addresses
     }
 
-    /// The cluster as the flags and this process's rights shape it. Nothing is created yet.
-    private func plannedLayout(_ report: (String) -> Void) throws -> Layout {
-        let found = try Layout.forUp()
-        let exists = Files.exists(found.portFile)
-        if exists { try found.requireRights("to make network namespaces") }
-        let obstacle = try NamespaceProbe.obstacle()
-        var shape = try ClusterShape.resolve(
+    private func shape(of found: Layout, obstacle: String?) throws -> ClusterShape {
+        try ClusterShape.resolve(
             ClusterShape.Request(masters: masters, workers: workers, wantsLoopback: loopback),
-            existing: exists ? found.shape : nil, obstacle: obstacle)
+            existing: Files.exists(found.portFile) ? found.shape : nil, obstacle: obstacle)
+    }
+
+    /// The cluster as the flags shape it, and `obstacle`, which says why this process cannot make hosts.
+    private func plannedLayout(_ found: Layout, obstacle: String?, _ report: (String) -> Void) throws -> Layout {
+        var shape = try shape(of: found, obstacle: obstacle)
         let layout = try Layout(baseDirectory: found.baseDirectory, shape: shape)
         try layout.requireUsableDirectory()
         guard layout.isOnLoopback else { return layout }
+        report((obstacle.map { "Workers cannot run here, because \($0). " } ?? "") + "The masters run on loopback.")
         if masterWorkers == true || workerOptions != nil { try layout.requireNamespaces("a worker") }
         if try requestedAddresses()?.families.first == .v6 { try layout.requireNamespaces("IPv6 as the first family") }
-        report((obstacle.map { "Namespaces cannot be made, because \($0). " } ?? "") + "The masters run on loopback.")
-        if exists { return layout }
+        if Files.exists(found.portFile) { return layout }
         try shape.avoidPorts { port in
             let holder = try layout.masters.compactMap { try PortHolder(host: $0.address, port: port) }.first
             if let holder { report("The masters take another port, because \(holder.trouble)") }
@@ -70,12 +70,35 @@ struct UpCommand: AsyncParsableCommand {
         return try Layout(baseDirectory: found.baseDirectory, shape: shape)
     }
 
+    /// Installs what is missing, and tries a whole host if the cluster is new. Returns the layout that can work.
+    private func tried(_ layout: Layout, found: Layout, _ report: (String) -> Void) throws -> Layout {
+        try InstalledTools(layout: layout).ensure(report)
+        if layout.isOnLoopback { return layout }
+        let hasNodes = !layout.workers.isEmpty || masterWorkers ?? layout.hasMasterWorkers
+        let missing =
+            hasNodes
+            ? WorkerPrerequisites.missingPackages() + (Subprocess.find("busybox") == nil ? ["busybox"] : []) : []
+        let lack: String? =
+            missing.isEmpty ? nil : "these packages are missing, by Debian's names: \(missing.joined(separator: " "))"
+        if Files.exists(layout.portFile) {
+            if let lack { report("The workers may fail, because \(lack)") }
+            return layout
+        }
+        guard let obstacle = try lack ?? HostScript.obstacle(in: layout.baseDirectory) else { return layout }
+        return try plannedLayout(found, obstacle: obstacle, report)
+    }
+
     func run() async throws {
         let (startMilliseconds, startTime) = (monotonicMilliseconds(), NodeReadiness.now)
         func report(_ text: String) { printLine("[\(seconds(since: startMilliseconds))] \(text)") }
-        var cluster = Cluster(layout: try plannedLayout(report))
+        let found = try Layout.forUp()
+        let exists = Files.exists(found.portFile)
+        if exists { try found.requireRights("to make network namespaces") }
+        let obstacle: String? = loopback || (exists && found.isOnLoopback) ? nil : try HostScript.obstacle()
+        var cluster = Cluster(layout: try plannedLayout(found, obstacle: obstacle, report))
         let lock = try cluster.lock()
         defer { close(lock) }
+        cluster.layout = try tried(cluster.layout, found: found, report)
         if let requested = try requestedAddresses() { cluster = try cluster.withAddresses(requested) }
         let layout = cluster.layout
         if let masterWorkers { try cluster.setMasterWorkers(masterWorkers) }
@@ -85,7 +108,6 @@ struct UpCommand: AsyncParsableCommand {
             _ = try WorkerCommand.parse(["--name", "w1", "--data-dir", layout.root, "--masters", "m1:1"] + flags)
             try cluster.setWorkerOptions(flags)
         }
-        try InstalledTools(layout: layout).ensure(report)
         let port = try cluster.up(report)
         let readiness = Readiness(layout: layout, port: port)
         try await readiness.waitForMasters(seconds: timeout.seconds)
@@ -93,7 +115,8 @@ struct UpCommand: AsyncParsableCommand {
         try await Administrator.ensureRoleBinding(client)
         await client.shutdown()
         try await readiness.acceptDeliberateFindings(seconds: timeout.seconds)
-        report("Masters ready")
+        let troubles = try await readiness.waitForEachMember(seconds: timeout.seconds)
+        for line in troubles.isEmpty ? ["Masters ready"] : troubles { report(line) }
         if !layout.nodes.isEmpty { try await prepareNodes(readiness, since: startTime, report) }
         report("Verdict: \(try await readiness.firstVerdict()?.level.rawValue ?? "none yet; see tern status")")
         printBuild(cluster)
@@ -107,6 +130,9 @@ struct UpCommand: AsyncParsableCommand {
         try prepareImages(layout)
         try await loadImages(layout)
         report("Images loaded")
+        if layout.nodes.contains(where: { Snapshotter(chosenIn: layout.data($0)) == .native }) {
+            report("Each container gets a copy of its image, because \(layout.root) cannot carry overlay mounts")
+        }
         // With `--overlay none`, does not wait for the nodes: they become Ready only once another CNI plugin is
         // installed.
         let hasNetwork = !layout.workerOptions.joined(separator: "=").contains("--overlay=none")
@@ -124,16 +150,17 @@ struct UpCommand: AsyncParsableCommand {
     private func prepareImages(_ layout: Layout) throws {
         let folder = "\(layout.root)/images"
         try Files.makeDirectory(folder)
-        guard let busybox = ["/bin/busybox", "/usr/bin/busybox"].first(where: Files.exists) else {
-            throw CommandFailure("busybox is not there: install busybox-static")
-        }
         let versionFile = "\(folder)/recipe"
         if Files.exists(versionFile), try Files.text(versionFile) == "\(ClusterImages.contentVersion)\n" { return }
+        let busybox = try Busybox()
+        if !busybox.applets.contains("httpd") {
+            printLine("this machine's busybox has no httpd: the images tern.local/web will not start")
+        }
         let wget = try ProgramFiles("wget")
         if wget == nil {
             printLine("wget is not there: the image tern.local/tools:1 gets busybox's, which may not know -T")
         }
-        for (file, image) in ClusterImages.all(busybox: try Files.read(busybox), wget: wget) {
+        for (file, image) in ClusterImages.all(busybox: busybox, wget: wget) {
             try Files.write(image.archive(), to: "\(folder)/\(file)")
         }
         try Files.write("\(ClusterImages.contentVersion)\n", to: versionFile)
@@ -165,7 +192,10 @@ struct UpCommand: AsyncParsableCommand {
         printLine(
             "The cluster has no workers, so pods stay Pending"
                 + (layout.isOnLoopback ? ": containers need root, with the right to make namespaces." : "."))
-        if layout.isOnLoopback { printLine("The masters answer at \(layout.masterEndpoints).") }
+        if layout.isOnLoopback {
+            printLine("The masters answer at \(layout.masterEndpoints).")
+            printLine("The cluster stays on loopback until 'tern down --remove' removes it.")
+        }
         printLine("")
         printLine(". .tern/env                              # kubectl and tern on PATH, the cluster in KUBECONFIG")
         printLine("tern status")

@@ -2,6 +2,7 @@
 // namespaces. Its pid 1 is a small shell loop that runs `tern master` or `tern worker`, restarts it, and reaps orphans.
 // The "outer process" is the `unshare` that created the namespaces; killing it ends everything on the host at once,
 // like a power cut. All files of a host are in its data directory. On loopback a host is only that loop and its master.
+// `HostScript` has the steps that make a host.
 import Glibc
 import LocalHosts
 import Worker
@@ -46,7 +47,7 @@ struct HostProcess {
     func start(_ command: [String], environment: [String: String]) throws {
         if pid != nil { return }
         var variables = environment
-        variables["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+        variables["PATH"] = HostScript.searchPath
         if let plain {
             try requireFreePorts()
             variables["TERN_SUPERVISED"] = "1"
@@ -54,21 +55,18 @@ struct HostProcess {
         }
         killLeftovers()
         let data = layout.data(host)
-        for folder in ["kubelet", "pods", "containers", "cni", "plugins/bin", "pki", "run"] {
-            try Files.makeDirectory("\(data)/\(folder)")
-        }
+        for folder in ["pki", "run"] { try Files.makeDirectory("\(data)/\(folder)") }
         try Files.makeDirectory(layout.run)
         try Files.makeDirectory(layout.logs)
-        makeCgroups()
         variables["TERN_HOST"] = host.name
         variables["TERN_CLONE"] = layout.baseDirectory
         variables["TERN_DATA"] = data
         variables["TERN_CGROUP"] = layout.cgroup(host)
         variables["TERN_DNS"] = layout.gatewayAddress
         variables["TERN_HOSTS"] = layout.hosts.map { "\($0.address) \($0.name)" }.joined(separator: "\n")
-        let arguments =
-            ["sh", "-c", Self.enterScript, layout.namespacePath(layout.namespace(host)), Self.initScript] + command
-        let pid = try Subprocess.launch(arguments, environment: variables, log: layout.log(host.name))
+        for warning in try HostScript.makeCgroups(variables).split(separator: "\n") { printError(String(warning)) }
+        let pid = try HostScript.launch(
+            command, network: layout.namespacePath(layout.namespace(host)), variables, log: layout.log(host.name))
         try outerProcess.record(pid)
     }
 
@@ -157,34 +155,6 @@ struct HostProcess {
             }
     }
 
-    private func makeCgroups() {
-        if Files.exists("/sys/fs/cgroup/cgroup.controllers") { return makeCgroupV2() }
-        for folder in cgroupFolders {
-            mkdir(folder, 0o755)
-            // A new cpuset of cgroup v1 accepts no processes until it has CPUs and memory nodes.
-            guard folder.contains("/cpuset/") else { continue }
-            for file in ["cpuset.cpus", "cpuset.mems"] {
-                if let value = Result(catching: { try Files.text("/sys/fs/cgroup/cpuset/\(file)") }).success {
-                    do { try Files.set("\(folder)/\(file)", value) } catch { printError("\(error)") }
-                }
-            }
-        }
-    }
-
-    /// Gives the host's cgroup the controllers that the machine has. Its processes go into a child cgroup, because the
-    /// kernel delegates controllers only from a cgroup without processes.
-    private func makeCgroupV2() {
-        let cgroupRoot = "/sys/fs/cgroup"
-        let controllers = (Result(catching: { try Files.text("\(cgroupRoot)/cgroup.controllers") }).success ?? "")
-            .split(whereSeparator: \.isWhitespace)
-        for controller in controllers where ["cpu", "cpuset", "io", "memory", "pids"].contains(controller) {
-            do { try Files.set("\(cgroupRoot)/cgroup.subtree_control", "+\(controller)") } catch {
-                printError("\(error)")
-            }
-        }
-        for folder in cgroupFolders { for group in [folder, "\(folder)/host"] { mkdir(group, 0o755) } }
-    }
-
     /// Kills every process that is still in the host's cgroups, such as containers that outlived their host.
     private func killLeftovers() {
         for _ in 0..<50 {
@@ -212,72 +182,6 @@ struct HostProcess {
     private func children(of folder: String) -> [String] {
         Files.names(in: folder).map { "\(folder)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }
     }
-
-    /// Enters the host's cgroups and namespaces. `$0` is the network namespace, `$1` the inner script, the rest the
-    /// command.
-    private static let enterScript = """
-        set -e
-        inner=$1; shift
-        set -- nsenter --net="$0" unshare --pid --mount --uts --ipc --fork --kill-child=SIGKILL --mount-proc \
-        --propagation private sh -c "$inner" "$@"
-        if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
-          echo $$ > /sys/fs/cgroup/$TERN_CGROUP/cgroup.procs
-          exec unshare --cgroup sh -c 'echo $$ > /sys/fs/cgroup/$TERN_CGROUP/host/cgroup.procs; exec "$@"' sh "$@"
-        fi
-        for d in /sys/fs/cgroup/*/$TERN_CGROUP; do echo $$ > $d/cgroup.procs; done
-        exec unshare --cgroup "$@"
-        """
-
-    /// The script of the host's pid 1. It sets up mounts and host names, and then keeps the command (`$0` and its
-    /// arguments) running.
-    private static let initScript = """
-        set -e
-        hostname "$TERN_HOST"
-        \(HostRoot.script)
-        mount --make-rshared /
-        controllers=; [ -e /sys/fs/cgroup/cgroup.controllers ] || controllers=$(ls /sys/fs/cgroup)
-        mount -t sysfs sysfs /sys
-        if [ -n "$controllers" ]; then
-          mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
-          for c in $controllers; do
-            case $c in
-            systemd) mkdir /sys/fs/cgroup/systemd; mount -t cgroup -o none,name=systemd cgroup /sys/fs/cgroup/systemd;;
-            unified) ;;
-            *,*) mkdir /sys/fs/cgroup/$c; mount -t cgroup -o $c cgroup /sys/fs/cgroup/$c;;
-            cpu|cpuacct|cpuset|memory|devices|freezer|blkio|pids|net_cls|net_prio|perf_event|hugetlb|rdma)
-              [ -L /sys/fs/cgroup/$c ] || {
-                mkdir /sys/fs/cgroup/$c
-                mount -t cgroup -o $c cgroup /sys/fs/cgroup/$c 2>/dev/null || rmdir /sys/fs/cgroup/$c
-              };;
-            esac
-          done
-        else mount -t cgroup2 cgroup2 /sys/fs/cgroup; fi
-        mkdir -p /var/lib/kubelet /var/log/pods /var/log/containers /etc/cni/net.d /opt/cni
-        mount --bind "$TERN_DATA/kubelet" /var/lib/kubelet
-        mount --bind "$TERN_DATA/pods" /var/log/pods
-        mount --bind "$TERN_DATA/containers" /var/log/containers
-        mount --bind "$TERN_DATA/cni" /etc/cni/net.d
-        # A host has none of the machine's network plugins in /opt/cni, unless the machine has no others.
-        if [ -e /opt/cni/bin/ptp ] && [ ! -e /usr/lib/cni/ptp ] && [ ! -e /usr/libexec/cni/ptp ]; then
-          cp -n /opt/cni/bin/* "$TERN_DATA/plugins/bin"
-        fi
-        mount --bind "$TERN_DATA/plugins" /opt/cni
-        rm -f /etc/resolv.conf; echo "nameserver $TERN_DNS" > /etc/resolv.conf
-        printf '127.0.0.1 localhost\\n%s\\n' "$TERN_HOSTS" > /etc/hosts
-        echo 1 > /proc/sys/net/ipv4/ip_forward
-        set +e
-        child=; stopping=
-        trap 'stopping=1; [ -n "$child" ] && kill -TERM $child' TERM
-        while [ -z "$stopping" ]; do
-          "$0" "$@" & child=$!
-          while kill -0 $child 2>/dev/null; do wait $child; code=$?; done
-          [ -n "$stopping" ] || {
-            echo "host $TERN_HOST: the process ended with $code; it is started again"
-            sleep 0.3
-          }
-        done
-        exit 0
-        """
 }
 
 extension Result {

@@ -10,14 +10,14 @@ struct InstalledTools {
     private var scriptDirectory: String { "\(Files.parent(of: Files.parent(of: program)))/share/tern" }
     private var binDirectory: String { "\(layout.root)/bin" }
 
+    /// A failed installation is only reported, because the machine may have what is needed from another source.
     func ensure(_ report: (String) -> Void) throws {
         let packages = "\(scriptDirectory)/packages.sh"
         guard Files.exists(packages) else { return }
         report("Cluster in \(layout.baseDirectory)")
         if !layout.isOnLoopback {
-            for line in try Subprocess.run(["sh", packages], timeoutSeconds: 1800).split(separator: "\n") {
-                report(String(line))
-            }
+            let output = try Subprocess.attempt(["sh", packages], timeoutSeconds: 1800).output
+            for line in output.split(separator: "\n") { report(String(line)) }
         }
         try Files.makeDirectory(binDirectory)
         if Subprocess.find("kubectl") == nil, !Files.exists("\(binDirectory)/kubectl") { report("Fetching kubectl") }

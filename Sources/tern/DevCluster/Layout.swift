@@ -65,9 +65,20 @@ struct Layout {
         guard Files.exists(root) else {
             throw CommandFailure("the cluster does not run here: 'make up' or 'tern up' starts it")
         }
-        guard isOnLoopback else { return try requireRoot(reason) }
+        guard isOnLoopback else {
+            try restartWithSudo()
+            return try requireRoot(reason)
+        }
         guard let owner = Files.status(shapeFile)?.user, owner != geteuid() else { return }
         throw CommandFailure("this cluster belongs to the user with the ID \(owner): run this as that user")
+    }
+
+    /// Runs this command again with sudo, if this user has started the cluster with it. Otherwise returns.
+    private func restartWithSudo() throws {
+        guard geteuid() != 0, Files.status(root)?.user == geteuid(), let sudo = Subprocess.find("sudo") else { return }
+        let names = ["PATH", "KUBECONFIG", "TERN_IP_FAMILIES", "TERN_HOST_VARIABLES", "TERN_EGRESS_ALLOW"]
+        let variables: [String] = names.compactMap { name in getenv(name).map { "\(name)=\(String(cString: $0))" } }
+        throw replaceProcess(with: [sudo, "env"] + variables + [executablePath()] + CommandLine.arguments.dropFirst())
     }
 
     /// Throws on loopback. `action` begins the message.

@@ -6,25 +6,33 @@ import Health
 import Logging
 import NIOCore
 import NIOPosix
+import NetBalancer
 import NetHTTP
 import NetPKI
+import Objects
 import Worker
 
 struct Readiness {
-    private static let firstVerdictMilliseconds: Int = 3000
+    private static let firstVerdictSeconds: Int = 3
+    /// How long the other members get, once one master is ready.
+    private static let laggardSecondsMax: Int = 30
 
     var layout: Layout
     var port: Int
 
     /// A client of the cluster through the gateway, as administrator.
-    func client() throws -> RESTClient {
+    func client() throws -> RESTClient { try client(of: "127.0.0.1:\(port)", on: .singleton) }
+
+    private func client(
+        of server: String, on group: MultiThreadedEventLoopGroup, timeout: TimeAmount? = nil
+    ) throws -> RESTClient {
         let identity = try AdministratorFiles(layout).identity()
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"), identity: identity)
         var logger = Logger(label: "tern.up", factory: { StreamLogHandler.standardError(label: $0) })
         logger.logLevel = .error
-        return try RESTClient(
-            RESTClientConfiguration(servers: ["https://127.0.0.1:\(port)"], tls: tls),
-            group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+        var configuration = RESTClientConfiguration(servers: ["https://\(server)"], tls: tls)
+        if let timeout { configuration.timeout = timeout }
+        return try RESTClient(configuration, group: group, logger: logger)
     }
 
     func waitForMasters(seconds: Int) async throws {
@@ -34,6 +42,43 @@ struct Readiness {
             return response.status == 200
         }
         await client.shutdown()
+    }
+
+    /// Waits until each master that is a member is ready itself; the gateway answers as soon as one is. Returns why the
+    /// others are not ready in time. The cluster works without them, so that is no error.
+    func waitForEachMember(seconds: Int) async throws -> [String] {
+        let members: [Host] = try await members(seconds: seconds)
+        let namespace = layout.namespacePath(layout.switchNamespace)
+        guard let group = layout.isOnLoopback ? MultiThreadedEventLoopGroup.singleton : NamespaceGroup.make(namespace)
+        else { throw CommandFailure("\(namespace) cannot be entered") }
+        var troubles: [String] = []
+        for host in members {
+            let client = try client(of: "\(host.address.bracketed):\(layout.apiPort)", on: group, timeout: .seconds(5))
+            do {
+                try await wait(
+                    min(seconds, Self.laggardSecondsMax), "\(host.name) is not ready; see \(layout.log(host.name))"
+                ) {
+                    try await client.raw("GET", "/readyz").status == 200
+                }
+            } catch let failure as CommandFailure { troubles.append("\(failure)") }
+            await client.shutdown()
+        }
+        return troubles
+    }
+
+    /// The masters that the store lists. One that was removed from it never gets ready.
+    private func members(seconds: Int) async throws -> [Host] {
+        let client = try client()
+        var members: [JSON] = []
+        try await wait(seconds, "the masters do not tell their members") {
+            let response = try await client.raw("GET", "/tern/status")
+            members = try JSON.parse(Array(response.body.readableBytesView))[list: "members"]
+            return response.status == 200
+        }
+        await client.shutdown()
+        return layout.masters.filter { host in
+            members.contains { $0[text: "name"] == host.name || Backend($0[text: "address"])?.host == host.address }
+        }
     }
 
     /// Waits until every node has reported Ready since its host started, and has been heard since `waitStart`.
@@ -75,16 +120,15 @@ struct Readiness {
     func firstVerdict() async throws -> Verdict? {
         let client = try client()
         defer { Task { await client.shutdown() } }
-        let deadline = monotonicMilliseconds() + Self.firstVerdictMilliseconds
-        repeat {
-            do {
+        var verdict: Verdict?
+        do {
+            try await wait(Self.firstVerdictSeconds, "no verdict") {
                 let response = try await client.raw("GET", "\(Verdict.path)?format=json")
-                let verdict: Verdict? = Verdict(try JSON.parse(Array(response.body.readableBytesView)))
-                if let verdict, !verdict.isMissing { return verdict }
-            } catch { return nil }
-            try await Task.sleep(for: .milliseconds(100))
-        } while monotonicMilliseconds() < deadline
-        return nil
+                verdict = Verdict(try JSON.parse(Array(response.body.readableBytesView)))
+                return verdict?.isMissing == false
+            }
+        } catch is CommandFailure { return nil }
+        return verdict
     }
 
     /// Polls `isDone` for up to `seconds`. On timeout, throws `timeoutMessage` with the last error.
