@@ -57,5 +57,5 @@ sh packaging/sbom.sh "$root/bin/tern" "$runnable" >"$doc/tern.spdx.json"
 install -d "$root/share/tern"
 cp -r packaging/monitoring packaging/coredns.yaml "$root/share/tern/"
 # For the development cluster: `tern up`.
-install -m 644 scripts/packages.sh scripts/kubectl.sh "$root/share/tern/"
+install -m 644 scripts/packages.sh scripts/needs.txt scripts/kubectl.sh "$root/share/tern/"
 chmod -R u=rwX,go=rX "$root/share/tern"

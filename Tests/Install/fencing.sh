@@ -3,7 +3,7 @@
 # WATCHDOG=softdog FAULTS=paused-machine pauses a whole machine, which decision 0042 does not cover.
 # shellcheck shell=sh disable=SC2154 # run.sh sources this after machines.sh
 . Tests/Install/cluster.sh
-command -v qemu-system-x86_64 >/dev/null || apt-get install -y --no-install-recommends --no-remove qemu-system-x86
+sh scripts/packages.sh vm
 guest=$work/guest
 
 make_disk() {

@@ -7,16 +7,7 @@ PATH=$PATH:/usr/sbin:/sbin
 . Tests/Install/machines.sh
 
 [ "$(id -u)" = 0 ] || fail "root is needed to start machines: run it with sudo"
-want=
-need() { command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
-need systemd-nspawn systemd-container; need debootstrap debootstrap; need ip iproute2; need nsenter util-linux
-need pgrep procps; need dnsmasq dnsmasq-base
-need busybox busybox
-if [ -n "$want" ]; then
-  echo "installing:$want"
-  apt-get update >/dev/null
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
-fi
+sh scripts/packages.sh machines
 # survival.sh, plug.sh, fencing.sh, fleet.sh and year.sh say what they do with the machines.
 case $* in
   ''|survival|plug|fencing|fleet|year) script=${1:-operate} ;;

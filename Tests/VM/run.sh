@@ -11,14 +11,7 @@ fail() { echo "make test-vm: $*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || fail "root is needed to make the machine's file system: run it with sudo"
 [ -x "$program" ] || fail "$program is missing: run make build first"
-want=
-need() { command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
-need qemu-system-x86_64 qemu-system-x86; need debootstrap debootstrap; need mkfs.ext4 e2fsprogs
-if [ -n "$want" ]; then
-  echo "installing:$want"
-  apt-get update >/dev/null
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
-fi
+sh scripts/packages.sh vm
 kubectl=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 
 mkdir -p $vm
