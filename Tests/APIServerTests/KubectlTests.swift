@@ -2,9 +2,10 @@
 // may cause a warning.
 import API
 import Foundation
+import TestSupport
 import Testing
 
-@Suite(.serialized) struct KubectlTests {
+@Suite(.serialized, .enabled(if: Shell.has("kubectl"), "needs kubectl")) struct KubectlTests {
     private func write(_ text: String, _ name: String, _ server: TestServer) throws -> String {
         let file = "\(server.directory)/\(name)"
         try text.write(toFile: file, atomically: true, encoding: .utf8)

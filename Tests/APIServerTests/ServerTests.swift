@@ -3,6 +3,7 @@
 import API
 import APIServer
 import Foundation
+import TestSupport
 import Testing
 
 private let configMaps = "/api/v1/namespaces/default/configmaps"
@@ -163,7 +164,8 @@ private func configMap(_ name: String, _ data: JSON = [:], labels: JSON = [:]) -
         await server.stop()
     }
 
-    @Test func `the version document and the metrics name the commit of the build`() async throws {
+    @Test(.enabled(if: Shell.has("kubectl"), "needs kubectl"))
+    func `the version document and the metrics name the commit of the build`() async throws {
         let server = try await TestServer(limits: { $0.build = ProgramBuild(stamp: "abc123 1700000000 dirty") })
         let version = try JSON.parse(Array(try server.kubectl("get", "--raw", "/version").out.utf8))
         #expect(version["gitVersion"] == "v1.36.0+tern.2" && version["gitCommit"] == "abc123")
@@ -172,7 +174,8 @@ private func configMap(_ name: String, _ data: JSON = [:], labels: JSON = [:]) -
         await server.stop()
     }
 
-    @Test func `kubectl applies, gets, explains and deletes`() async throws {
+    @Test(.enabled(if: Shell.has("kubectl"), "needs kubectl"))
+    func `kubectl applies, gets, explains and deletes`() async throws {
         let server = try await TestServer()
         let version = try server.kubectl("version")
         #expect(version.code == 0 && version.out.contains("v1.36.0+tern.2"), "\(version)")

@@ -95,7 +95,7 @@ import Worker
 @Suite struct DashboardPageTests {
     private static let root = #filePath.split(separator: "/").dropLast(3).reduce("") { "\($0)/\($1)" }
 
-    @Test(.enabled(if: Subprocess.find("node") != nil, "needs node; make test installs it"))
+    @Test(.enabled(if: Subprocess.find("node") != nil, "needs node; make test-all installs it"))
     func `the page's functions give what the page shows`() throws {
         let result = try Subprocess.attempt(["node", "\(Self.root)/Tests/Dashboard/data.test.mjs"])
         #expect(result.status == 0, "\(result.output)")

@@ -14,7 +14,7 @@ extension ClusterTests {
         done
         """
 
-    @Test(.enabled(if: PostgresImage.version != nil, "needs PostgreSQL; make test installs it"))
+    @Test(.enabled(if: PostgresImage.version != nil, "needs PostgreSQL; make test-all installs it"))
     func `PostgreSQL keeps every acknowledged row when its worker and the leading master are killed`() async throws {
         let cluster = try cluster()
         try cluster.load(image: try PostgresImage.archive(), as: "postgres.tar")

@@ -9,7 +9,8 @@ import TestSupport
 import Testing
 
 @Suite(.serialized) struct AlarmTests {
-    @Test func `a full store raises NOSPACE, refuses growth, and accepts writes again once it has space`()
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
+    func `a full store raises NOSPACE, refuses growth, and accepts writes again once it has space`()
         async throws
     {
         let face = try await Face { $0.stateBytesMax = 1 << 20 }
@@ -25,10 +26,8 @@ import Testing
         #expect(try await face.alarms(kind: 2).isEmpty)
         let id = face.replica.configuration.id.rawValue
         #expect(try await face.errors() == ["memberID:\(id) alarm:NOSPACE "])
-        if Shell.has("etcdctl") {
-            let list = Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list")
-            #expect(list == "memberID:\(id) alarm:NOSPACE \n")
-        }
+        let list = Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list")
+        #expect(list == "memberID:\(id) alarm:NOSPACE \n")
         // Disarming it changes nothing.
         try await face.ask("etcdserverpb.Maintenance/Alarm", request { $0.int(1, 2) })
         #expect(try await face.alarms() == [1])
@@ -39,16 +38,15 @@ import Testing
         try await face.end()
     }
 
-    @Test func `a member whose state is replaced raises CORRUPT, and its watchers list again`() async throws {
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
+    func `a member whose state is replaced raises CORRUPT, and its watchers list again`() async throws {
         let (face, others) = try await Face.wrong()
         #expect(try await face.alarms() == [2])
         #expect(try await face.alarms(kind: 1).isEmpty)
         let corrupt = "memberID:\(face.replica.configuration.id.rawValue) alarm:CORRUPT "
         #expect(try await face.errors() == ["etcdserver: no leader", corrupt])
-        if Shell.has("etcdctl") {
-            #expect(Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list") == "\(corrupt)\n")
-        }
-        if Shell.has("curl") { #expect(face.get("/health").body.contains("ALARM CORRUPT")) }
+        #expect(Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list") == "\(corrupt)\n")
+        #expect(face.get("/health").body.contains("ALARM CORRUPT"))
         let health = try await face.channel.serverStream("/grpc.health.v1.Health/Watch", [])
         #expect(try await Fields(health.next() ?? [])[1] == 2)
         let watch = try await face.channel.open("/etcdserverpb.Watch/Watch")
@@ -85,7 +83,8 @@ import Testing
         }
     }
 
-    @Test func `if no majority agrees on a state, every member raises the alarm of the whole cluster`() async throws {
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
+    func `if no majority agrees on a state, every member raises the alarm of the whole cluster`() async throws {
         let faces = try await Face.three()
         // Two members get different states, since each one has another revision. The third state stays as it was.
         for (face, key) in zip(faces, ["a", "b"]) {
@@ -98,11 +97,8 @@ import Testing
             try await eventually { try await face.errors() == ["alarm:CORRUPT "] }
             let alarms = try await face.ask("etcdserverpb.Maintenance/Alarm", []).messages(2)
             #expect(alarms.map { $0[1] } == [0] && alarms.map { $0[2] } == [2])
-            if Shell.has("etcdctl") {
-                let list = Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list")
-                #expect(list == "alarm:CORRUPT \n")
-            }
-            guard Shell.has("curl") else { continue }
+            let list = Shell.run("ETCDCTL_API=3 etcdctl --endpoints \(face.endpoint) alarm list")
+            #expect(list == "alarm:CORRUPT \n")
             #expect(face.get("/health").body.contains("ALARM CORRUPT"))
             // A restart would not help, so the liveness probe passes.
             #expect(face.get("/health?serializable=true").status == 200)

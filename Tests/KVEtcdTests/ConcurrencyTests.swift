@@ -226,7 +226,6 @@ private func observed(_ scribe: Scribe) async throws {
         try await script(own)
         let answers = own.text
         try await face.end()
-        guard Shell.has("etcd") else { return answers }
         let etcd = try RealEtcd()
         defer { etcd.end() }
         let port = try #require(etcd.endpoint.split(separator: ":").last.flatMap { Int($0) })
@@ -242,25 +241,29 @@ private func observed(_ scribe: Scribe) async throws {
         return answers
     }
 
-    @Test func `a lock has one holder at a time, and the longest waiting client is next`() async throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `a lock has one holder at a time, and the longest waiting client is next`() async throws {
         let answers = try await compare(locks)
         #expect(answers.first == "first: revision 2 2=l/11")
         #expect(answers.contains { $0.hasPrefix("second waits: revision") && $0.hasSuffix("2=l/22") })
     }
 
-    @Test func `an election has one leader at a time, which proclaims and resigns`() async throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `an election has one leader at a time, which proclaims and resigns`() async throws {
         let answers = try await compare(elections)
         #expect(answers.first == "nobody: unknown election: no leader")
         #expect(answers.contains("not the leader: unknown election: not leader"))
     }
 
-    @Test func `an observer of an election gets each leader and its proclamations`() async throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `an observer of an election gets each leader and its proclamations`() async throws {
         let answers = try await compare(observed)
         #expect(answers.contains { $0.hasPrefix("proclaimed:") && $0.contains("eins") })
         #expect(answers.last?.contains("two") == true)
     }
 
-    @Test func `a client that gives up waiting for a lock does not block others`() async throws {
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
+    func `a client that gives up waiting for a lock does not block others`() async throws {
         let face = try await Face()
         let scribe = Scribe(face)
         for id in [0x11, 0x22, 0x33] as [Int64] { try await scribe.grant(id) }
@@ -274,11 +277,9 @@ private func observed(_ scribe: Scribe) async throws {
         }
         #expect(scribe.text.last?.hasSuffix("2=l/33") == true)
         // etcdctl's own recipe sees the same lock.
-        if Shell.has("etcdctl") {
-            let answer = Shell.run(
-                "timeout 2 etcdctl --endpoints \(face.endpoint) lock l echo got-it", environment: ["ETCDCTL_API": "3"])
-            #expect(!answer.contains("got-it"))
-        }
+        let answer = Shell.run(
+            "timeout 2 etcdctl --endpoints \(face.endpoint) lock l echo got-it", environment: ["ETCDCTL_API": "3"])
+        #expect(!answer.contains("got-it"))
         try await face.end()
     }
 

@@ -85,10 +85,8 @@ import Testing
         }
         _ = try await face.channel.unary("/etcdserverpb.Maintenance/Status", [])
         _ = try await face.channel.unary("/grpc.health.v1.Health/Check", [])
-        if Shell.has("curl") {
-            #expect(Shell.run("curl -s http://\(face.endpoint)/health").contains(#""health":"true""#))
-            #expect(Shell.run("curl -s http://\(face.endpoint)/metrics").contains("tern_raft_is_witness 1"))
-        }
+        #expect(Shell.run("curl -s http://\(face.endpoint)/health").contains(#""health":"true""#))
+        #expect(Shell.run("curl -s http://\(face.endpoint)/metrics").contains("tern_raft_is_witness 1"))
         try await end(face, others)
     }
 

@@ -88,7 +88,8 @@ struct LocalDeviceTests {
         }
     }
 
-    @Test func `a file system grows with its PersistentVolume, and the claim says so only then`() async throws {
+    @Test(.enabled(if: Subprocess.find("mkfs.xfs") != nil, "needs mkfs.xfs"))
+    func `a file system grows with its PersistentVolume, and the claim says so only then`() async throws {
         try await DeviceBench.with(["local": ["fsType": "xfs"]], size: "320M") { bench in
             let ready = try await bench.prepare("a")
             let blocks = { try Int(Subprocess.run(["stat", "-f", "--printf", "%b", ready.path])) ?? 0 }

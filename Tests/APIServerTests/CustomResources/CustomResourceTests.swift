@@ -158,7 +158,8 @@ import Testing
             try server.json("PATCH", path, body: patch, contentType: "application/merge-patch+json").status == 200)
     }
 
-    @Test func `kubectl gets, explains, applies and scales a custom resource`() async throws {
+    @Test(.enabled(if: Shell.has("kubectl"), "needs kubectl"))
+    func `kubectl gets, explains, applies and scales a custom resource`() async throws {
         let server = try await TestServer()
         let loops = server.startLoops()
         var schema = Self.plain
@@ -179,7 +180,7 @@ import Testing
         try manifest.write(toFile: file, atomically: true, encoding: .utf8)
         for extra in [[], ["--server-side", "--force-conflicts"]] as [[String]] {
             let ran = try TestServer.run(
-                "/usr/bin/kubectl", ["--kubeconfig", server.directory + "/kubeconfig", "apply", "-f", file] + extra)
+                "kubectl", ["--kubeconfig", server.directory + "/kubeconfig", "apply", "-f", file] + extra)
             #expect(ran.code == 0, "\(ran.err)")
         }
         let shown = try server.kubectl("get", "wd")
@@ -217,7 +218,8 @@ import Testing
 }
 
 extension CustomResourceTests {
-    @Test func `OpenAPI v2 shows the fields, and leaves open what the definition leaves open`() async throws {
+    @Test(.enabled(if: Shell.has("kubectl"), "needs kubectl"))
+    func `OpenAPI v2 shows the fields, and leaves open what the definition leaves open`() async throws {
         let server = try await TestServer()
         let loops = server.startLoops()
         var schema = Self.plain

@@ -64,11 +64,11 @@ func withFolder(_ body: (String) async throws -> Void) async throws {
     try await body(path)
 }
 
-/// Runs an outside program; nil when the machine has none.
+/// Runs an outside program. The test fails if the machine has none.
 func run(
     _ program: String, _ arguments: [String], input: String? = nil
 ) async throws -> (status: Int32, output: String, errors: String)? {
-    guard let file = Shell.find(program) else { return nil }
+    let file = try #require(Shell.find(program), "scripts/needs.txt lists \(program) for this test")
     let process = Process()
     process.executableURL = URL(fileURLWithPath: file)
     process.arguments = arguments
