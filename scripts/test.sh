@@ -1,5 +1,6 @@
 #!/bin/sh
-# `make test`: builds, and runs the tests but for those of Tests/left-out.txt. It needs no more than `make up` does.
+# `make test`: builds, and runs the tests but for those of Tests/left-out.txt. They see only the programs of
+# the purposes `runner` and `build` in needs.txt.
 # `test.sh all` is `make test-all`: every test, the lint and a Debian machine. It installs what they need while the
 # compiler runs. `test.sh rest` does the same, without the tests that have just passed in `make test`,
 # and without those of Tests/left-out-of-ci.txt.
@@ -46,13 +47,14 @@ if [ "$level" = short ]; then
   sh scripts/packages.sh runner
   if obstacle=$(sh scripts/namespaces.sh); then sh scripts/packages.sh build
   else stage "$obstacle, so the tests that need namespaces, mounts or pods will be skipped"; fi
+  PATH=$PWD/.tern/bin:$PATH sh scripts/kubectl.sh .build/tools >/dev/null || stage "the tests that need kubectl will be skipped"
   results=.build/test
   if [ -n "$whole" ]; then
     TERN_TEST_TARGETS=$(basename -a Tests/*Tests | grep -vxFf Tests/left-out.txt | xargs)
     # The program's last modules compile one after another, so the tests come first and use the other cores.
     build --product ternPackageTests
     build --product tern
-    set -- --leave-out Tests/left-out.txt
+    set -- --leave-out Tests/left-out.txt --see-only runner --see-only build
   else build --build-tests; fi
 else
   # In the background, sudo could not ask for a password.

@@ -4,12 +4,14 @@ import argparse
 import re
 import shutil
 import sys
+import tempfile
 import time
 from pathlib import Path
 
 import catalogue
 import lanes
 import omissions
+import sight
 import summary
 from catalogue import Group, Need
 from lanes import Job
@@ -37,6 +39,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--leave-out", type=Path, help="a file that names tests to leave out, with the reasons")
     parser.add_argument("--after", type=Path, help="the results of an earlier run, whose passed tests are left out")
     parser.add_argument("--expected-skips", type=Path, help="a file with the only tests that may be skipped")
+    parser.add_argument("--see-only", action="append", help="a purpose of needs.txt; other programs are hidden")
     parser.add_argument("--debian-machine", action="store_true", help="also try the package on a Debian machine")
     parser.add_argument("--began", type=int, help="the Unix time at which the build began")
     return parser.parse_args()
@@ -59,11 +62,12 @@ def main() -> int:
     options = arguments()
     began = time.monotonic()
     every_test = catalogue.listed(options.bundle)
-    left_out = omissions.left_out(options.leave_out, every_test) if options.leave_out else {}
+    every_group = catalogue.groups(every_test)
+    left_out = omissions.left_out(options.leave_out, every_group) if options.leave_out else {}
     unwanted = set(left_out)
     if options.after:
         unwanted.update((options.after / PASSED).read_text(encoding="utf-8").splitlines())
-    groups = chosen(catalogue.groups(every_test), unwanted, options)
+    groups = chosen(every_group, unwanted, options)
     if not groups:
         print("no test matches", file=sys.stderr)
         return 1
@@ -80,7 +84,11 @@ def main() -> int:
         times = f"{job.ended - job.began:.0f} s, CPU {job.cpu_seconds:.0f} s"
         print(f"[{job.ended - began:4.0f} s] {job.log}: {summary.counts(verdicts(job))} ({times})", flush=True)
 
-    lanes.run(jobs, options.bundle, every_test, report)
+    with tempfile.TemporaryDirectory(prefix="tern-sight-") as folder:
+        # Tests that give up root need the links too.
+        Path(folder).chmod(0o755)
+        prefix = sight.narrowed(options.see_only, Path(folder), lanes.can_make_hosts()) if options.see_only else []
+        lanes.run(jobs, options.bundle, every_test, report, prefix)
     found = [verdict for job in jobs for verdict in verdicts(job)]
     passed = {verdict.title for verdict in found} - {each.title for each in found if each.outcome is not Outcome.PASSED}
     (options.results / PASSED).write_text("\n".join(sorted(passed)), encoding="utf-8")

@@ -113,8 +113,8 @@ def command(job: Job, bundle: Path, every_test: list[Test]) -> list[str]:
             return words
 
 
-def run(jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[[Job], None]) -> None:
-    """After Ctrl-C, which the running processes get too, no further one starts."""
+def run(jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[[Job], None], prefix: list[str]) -> None:
+    """Puts `prefix` before each command. After Ctrl-C, which the running processes get too, no further one starts."""
     cores = budget.cores() * OVERLOAD
     waiting = sorted(jobs, key=lambda job: list(LANES).index(job.need))
     running: dict[int, tuple[Job, subprocess.Popen[bytes]]] = {}
@@ -125,7 +125,7 @@ def run(jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[
             job = waiting.pop(position)
             job.began = time.monotonic()
             with job.log.open("wb") as log:
-                words = command(job, bundle, every_test)
+                words = [*prefix, *command(job, bundle, every_test)]
                 process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
             running[process.pid] = job, process
             continue

@@ -4,13 +4,14 @@ import re
 from collections import Counter
 from pathlib import Path
 
-from catalogue import Test
+from catalogue import Group
 
 
-def left_out(path: Path, tests: list[Test]) -> dict[str, str]:
+def left_out(path: Path, groups: list[Group]) -> dict[str, str]:
     """The reason for each title. In the file, a line in brackets is the reason for the lines below it.
 
-    Such a line is the name of a target, which is then not built, or a pattern that must match a test.
+    Such a line is the name of a target, which is then not built, or a pattern that must match a test. A pattern after
+    `LANE: ` applies only to the tests of that lane.
     """
     reasons: dict[str, str] = {}
     reason = ""
@@ -20,7 +21,9 @@ def left_out(path: Path, tests: list[Test]) -> dict[str, str]:
         elif re.fullmatch(r"\w+Tests", line):
             reasons[line] = f"the whole target {line}: {reason}"
         elif line and not line.startswith("#"):
-            matched = [test.title for test in tests if re.match(line, test.title)]
+            lane, pattern = found.groups() if (found := re.fullmatch(r"([a-z]+): (.*)", line)) else (None, line)
+            tests = [test for group in groups if lane in (None, group.need.value) for test in group.tests]
+            matched = [test.title for test in tests if re.match(pattern, test.title)]
             if not matched:
                 raise SystemExit(f"{path}: no test matches {line!r}")
             reasons = dict.fromkeys(matched, reason) | reasons
