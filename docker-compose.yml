@@ -1,4 +1,4 @@
-# Three masters and two workers on one Docker engine: make build, then docker compose up -d --build.
+# Three masters and two workers on one Docker engine: docker compose up -d --build.
 # The identity (certificate authorities) is made by one of the masters in the volume `identity`, which the others read.
 # Workers do not get it: `token` makes them a token in the volume `join`, which is good for 24 hours after its start.
 # An administrator's kubeconfig: docker compose exec m1 tern kubeconfig --pki-dir /identity --server https://127.0.0.1:6443
@@ -26,7 +26,7 @@ x-worker: &worker
 services:
   m1:
     <<: *master
-    build: .
+    build: {context: ., args: [RELEASE]}
     hostname: m1
     command: ["master", "--name", "m1", "--data-dir", "/data", "--pki-dir", "/identity", "--advertise-address", "10.89.1.11",
       "--initial-cluster", "m1=https://10.89.1.11:2380,m2=https://10.89.1.12:2380,m3=https://10.89.1.13:2380"]

@@ -1,22 +1,6 @@
-# An engine for `make test-compose`, to be sourced by run.sh: Debian's dockerd, Docker Compose, the image that the Dockerfile begins
+# An engine for `make test-compose`, to be sourced by run.sh: Debian's dockerd, Docker Compose, the images that the Dockerfile begins
 # with, and the folder in which `docker compose` runs.
 export DOCKER_HOST="unix://$work/docker.sock" DOCKER_CONFIG="$work/client"
-
-install_packages() { # no service is started: Debian's packages ask policy-rc.d
-  want=
-  need() { command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
-  need dockerd docker.io; need docker docker.io; need debootstrap debootstrap; need ip iproute2; need nsenter util-linux
-  need pgrep procps
-  [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
-  [ -n "$want" ] || return 0
-  echo "installing:$want"
-  policy=/usr/sbin/policy-rc.d
-  if [ -e $policy ]; then policy=; else printf '#!/bin/sh\nexit 101\n' >$policy; chmod 755 $policy; fi
-  apt-get update >/dev/null
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null || want=failed
-  [ -z "$policy" ] || rm -f $policy
-  [ "$want" != failed ] || fail "apt-get failed"
-}
 
 # The machine's own Compose 2 or later, else conda-forge's.
 find_compose() {
@@ -32,31 +16,60 @@ find_compose() {
   ln -sfn "$own" "$DOCKER_CONFIG/cli-plugins/docker-compose"
 }
 
-# Debian itself, for the name that the Dockerfile asks for. The engine has no network: apt-get finds what the Dockerfile installs
-# in the image's cache.
-make_base() {
+# The two images that the Dockerfile asks for: Debian itself, and Debian with this machine's Swift. The engine has no
+# network, so apt-get finds what the Dockerfile installs in their caches.
+make_bases() {
   if [ ! -e "$work/base/opt/made" ]; then
     echo "making a bare Debian system: some minutes, once"
-    rm -rf "$work/base"
-    debootstrap --variant=minbase bookworm "$work/base" >"$work/debootstrap.log" 2>&1 || fail "debootstrap failed: see $work/debootstrap.log"
+    rm -rf "$work/base" "$work/swift"
+    unshare --mount debootstrap --variant=minbase bookworm "$work/base" >"$work/debootstrap.log" 2>&1 \
+      || fail "debootstrap failed: see $work/debootstrap.log"
     : >"$work/base/opt/made"
   fi
-  packages=$(tr -d '\\\n' <Dockerfile | sed 's/.*--no-install-recommends \([^&]*\) &&.*/\1/')
-  [ "$packages" != "$(cat "$work/base/opt/made")" ] || return 0
-  chroot "$work/base" sh -c "apt-get update && apt-get install -y --no-install-recommends --download-only $packages" \
-    >"$work/download.log" 2>&1 || fail "the packages of the Dockerfile cannot be fetched: see $work/download.log"
-  echo "$packages" >"$work/base/opt/made"
+  [ -e "$work/swift/opt/made" ] || make_swift_base
+  download base image
+  download swift compile
 }
 
-# The clone's files for Docker, with the program where swift build puts it.
+download() { # FOLDER PURPOSE
+  packages=$(sh scripts/packages.sh --list "$2" | cut -d' ' -f1 | xargs)
+  chroot "$work/$1" sh -c "apt-get update && apt-get install -y --no-install-recommends --download-only $packages" \
+    >"$work/download.log" 2>&1 || fail "the packages of the Dockerfile cannot be fetched: see $work/download.log"
+}
+
+# It has the libraries that Swift's programs load, and a mirror of the packages that Package.swift names.
+make_swift_base() {
+  rm -rf "$work/swift" "$work/swift.part"
+  cp -a "$work/base" "$work/swift.part"
+  chroot "$work/swift.part" sh -c 'apt-get update &&
+    apt-get install -y --no-install-recommends libcurl4 libedit2 libncurses6 libsqlite3-0 libxml2' \
+    >"$work/download.log" 2>&1 || fail "Swift's libraries cannot be fetched: see $work/download.log"
+  for url in $(sed -n 's/.*\.package(url: "\([^"]*\)".*/\1/p' Package.swift); do
+    git clone -q --bare --no-local "$url" "$work/swift.part/opt/mirror/${url#https://}.git"
+  done
+  printf '[url "/opt/mirror/"]\n\tinsteadOf = https://\n' >"$work/swift.part/etc/gitconfig"
+  mv "$work/swift.part" "$work/swift"
+}
+
+import_bases() {
+  tar -C "$work/base" -c . | docker import - debian:12-slim >/dev/null
+  toolchain=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
+  tar -c -C "$work/swift" . -C "$(dirname "$toolchain")" --transform 's|^usr|./opt/swift/usr|S' usr \
+    | docker import --change 'ENV PATH=/opt/swift/usr/bin:/usr/sbin:/usr/bin:/sbin:/bin' - \
+      "swift:$(sed -n 's/^ARG SWIFT=//p' Dockerfile)-bookworm" >/dev/null
+}
+
+# The clone's files, with the program, if there is one, where `make build` puts it.
 project() {
   rm -rf "$work/tern"
+  mkdir -p "$work/tern"
+  git ls-files -z --cached --others --exclude-standard | tar --null -T - --ignore-failed-read -c | tar -x -C "$work/tern"
+  [ -x "$program" ] || return 0
   built=$(uname -m)-unknown-linux-gnu
   mkdir -p "$work/tern/.build/$built/release"
   ln -s "$built/release" "$work/tern/.build/release"
   cp "$program" "$work/tern/.build/release/tern"
   cp "$program-store-sim" "$work/tern/.build/release/tern-store-sim"
-  cp docker-compose.yml Dockerfile .dockerignore "$work/tern/"
 }
 
 # Docker 20 gives privileged containers each capability there is, also one that the machine itself lacks, and then cannot start
@@ -92,7 +105,7 @@ engine_on() {
     --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$tag" $(runtime) </dev/null >"$work/docker.log" 2>&1 &
   echo $! >"$work/pid"
   eventually 180 docker version
-  tar -C "$work/base" -c . | docker import - debian:12-slim >/dev/null
+  import_bases
 }
 
 engine_off() {

@@ -1,7 +1,8 @@
 #!/bin/sh
 # `make test-compose`: starts the cluster of docker-compose.yml, as docs/start/dev-cluster.md says, with an engine of Debian's docker.io.
 # That engine has a network namespace, a folder and cgroups of its own: the machine's Docker, firewall and images stay as they are,
-# and nothing reaches another machine. PROGRAM=FILE names the program to put into the image.
+# and nothing reaches another machine. PROGRAM=FILE names a program to put into the image; if there is none, the image
+# compiles its own.
 set -eu
 cd "$(dirname "$0")/../.."
 clone=$PWD
@@ -21,14 +22,15 @@ eventually() { # SECONDS COMMAND...
 
 [ "$(id -u)" = 0 ] || fail "root is needed to start an engine: run it with sudo"
 program=${PROGRAM:-.build/release/tern}
-[ -x "$program" ] || fail "$program is not there: run make build"
+[ -x "$program" ] || [ "$program" = .build/release/tern ] || fail "$program is not there"
 . Tests/Compose/engine.sh
 tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 PATH=$(cd "$tools" && pwd):$PATH
 
-install_packages
+sh scripts/packages.sh compose
+mkdir -p "$work"
 find_compose
-make_base
+make_bases
 project
 trap 'engine_off' EXIT
 trap 'exit 1' INT TERM
