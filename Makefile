@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-health test-example test-arm64 lint format flags sim chaos chaos-check bench soak fuzz twin
+.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-readme test-compose test-upgrade test-adopt test-health test-example test-arm64 lint format flags sim chaos chaos-check bench soak fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -79,7 +79,10 @@ test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual
 test-install: ## install the package on three bare Debian machines, or on one: WHAT="debian13 ufw"; or WHAT=survival, fencing, fleet, year or plug; needs make build
 	@sh Tests/Install/run.sh $(WHAT)
 
-test-compose: ## start the cluster of docker-compose.yml with an engine of its own; needs make build
+test-readme: ## run the README's commands in a bare Debian system; needs root: WHAT="root user" LEND="PATH ..." KEEP=1
+	@sh Tests/Readme/run.sh $(WHAT)
+
+test-compose: ## start the cluster of docker-compose.yml with an engine of its own; it compiles Tern unless make build has
 	@PROGRAM='$(PROGRAM)' sh Tests/Compose/run.sh
 
 test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
@@ -139,8 +142,7 @@ twin: ## send the same random actions to Tern and Kubernetes, and print what dif
 		$(addprefix --steps ,$(STEPS)) $(addprefix --mode ,$(WHAT)) $(OPTIONS)
 
 chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
-	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || { echo "installing faketime, for clocks that are wrong"; \
-		apt-get install -y -q --no-install-recommends --no-remove faketime >/dev/null || true; }
+	@sh scripts/packages.sh chaos || echo "going on without faults of clocks"
 	$(call daily,--product tern)
 	$(call daily,--product chaos)
 	$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
@@ -159,8 +161,7 @@ soak: ## repeat each sort of churn and fail if memory, descriptors, threads, met
 
 bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, ha, scale, objects or overload, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
-	@/usr/bin/python3 -c 'import grpc' 2>/dev/null || (echo "installing python3-grpcio" && apt-get install -y -q \
-		--no-install-recommends --no-remove python3-grpcio)
+	@sh scripts/packages.sh drivers
 	$(call quietly,--product tern)
 	/usr/bin/python3 bench/workers.py .build/release/tern
 else ifeq ($(WHAT),definitions)
@@ -189,13 +190,11 @@ else ifneq ($(filter objects overload,$(WHAT)),)
 	$(call quietly,--product bench)
 	.build/release/bench $(WHAT) $(OPTIONS)
 else ifeq ($(WHAT),workloads)
-	@command -v etcd >/dev/null || (echo "installing etcd-server" && apt-get install -y -q \
-		--no-install-recommends --no-remove etcd-server)
+	@sh scripts/packages.sh etcd
 	$(call quietly,--product tern)
 	python3 bench/workloads.py .build/release/tern --upstream '$(UPSTREAM)'
 else
-	@command -v etcd >/dev/null || (echo "installing etcd-server to compare with" && apt-get install -y -q \
-		--no-install-recommends --no-remove etcd-server)
+	@sh scripts/packages.sh etcd
 	$(call quietly,--product tern)
 	$(call quietly,--product bench)
 	.build/release/bench $(WHAT) --runs $(RUNS) --kills $(KILLS)

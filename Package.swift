@@ -288,7 +288,7 @@ let package = Package(
         // Tests
         .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
         module("Tests/TestDisk", uses: "TestSupport Worker"),
-        tests("ArchitectureTests"),
+        tests("ArchitectureTests", uses: "TestSupport"),
         tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
         tests("APITests", uses: "API TestSupport"),
