@@ -79,7 +79,7 @@ test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual
 test-install: ## install the package on three bare Debian machines, or on one: WHAT="debian13 ufw"; or WHAT=survival, fencing, fleet, year or plug; needs make build
 	@sh Tests/Install/run.sh $(WHAT)
 
-test-readme: ## run the README's commands in a bare Debian system; needs root: WHAT="root user" LEND="PATH ..." KEEP=1
+test-readme: ## run the README's commands in a bare Debian system; needs root: WHAT="root user" LEND="PATH ..." BUILT=1
 	@sh Tests/Readme/run.sh $(WHAT)
 
 test-compose: ## start the cluster of docker-compose.yml with an engine of its own; it compiles Tern unless make build has

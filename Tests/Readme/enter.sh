@@ -1,5 +1,6 @@
 #!/bin/sh
-# Makes the system in the folder $1 the root of this process's namespaces, and runs its /srv/commands as $2.
+# Makes the system in the folder $1 the root of this process's namespaces, and runs its /srv/commands as $2 in the
+# clone $3.
 set -eu
 root=$1
 toolchain=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
@@ -31,8 +32,8 @@ else
   useradd --create-home --shell /bin/bash $name
   echo "$name ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/$name
 fi
-chown -R $name: /srv/tern
+chown -R $name: "$3"
 # This shell stays the first process, which collects the others.
 setpriv --reuid $name --regid $name --init-groups --reset-env \
-  env LANG=C.UTF-8 PATH="$path:/opt/swift/usr/bin" bash /srv/commands &
+  env LANG=C.UTF-8 PATH="$path:/opt/swift/usr/bin" bash /srv/commands "$3" &
 wait $!

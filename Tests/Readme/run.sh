@@ -2,7 +2,7 @@
 # `make test-readme`: runs the README's commands as they stand, without pauses, in a bare Debian system. The system has
 # this machine's Swift, make, and what Debian's installer adds. It shares the machine's network, for apt and git.
 #   run.sh [root] [user]   who types the commands: root, or an ordinary user with sudo. The default is both, in turn.
-# Each gets a new system, but the second keeps the first one's `.build`, as does the next call with KEEP=1.
+# Each gets a new system, but the second keeps the first one's `.build`. With BUILT=1 the first gets this clone's.
 # LEND="FILE FOLDER ..." shows these paths of the machine inside, such as a kubectl or git's mirror if it is offline.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -31,7 +31,7 @@ commands() {
 }
 
 script() {
-  echo "set -e; TIMEFORMAT='%0R s, CPU %0U + %0S s'; cd /srv/tern; trap 'make down' EXIT"
+  echo "set -e; TIMEFORMAT='%0R s, CPU %0U + %0S s'; cd \"\$1\"; trap 'make down' EXIT"
   { commands; echo 'kubectl rollout status deployment/web --timeout=120s'; } | while IFS= read -r line; do
     printf 'cat <<"LINE"\n$ %s\nLINE\ntime {\n%s\n}\n' "$line" "$line"
   done
@@ -42,17 +42,18 @@ try() { # root|user
   rm -rf "$root"
   cp -a "$work/base" "$root"
   cp /etc/resolv.conf /etc/hosts "$root/etc/"
-  mkdir -p "$root/srv/tern" "$work/build"
+  # The clone keeps its path, since a build is valid only there.
+  mkdir -p "$root$PWD"
   git ls-files -z --cached --others --exclude-standard | tar --null -T - --ignore-failed-read --format=posix -c \
-    | tar -x -C "$root/srv/tern"
-  mv "$work/build" "$root/srv/tern/.build"
+    | tar -x -C "$root$PWD"
+  mv "$work/build" "$root$PWD/.build"
   script >"$root/srv/commands"
   echo "the README's commands, as $1; their output goes to $work/$1.log"
   status=0
   # When the first process of this process namespace ends, the kernel ends all others.
-  unshare --mount --pid --uts --ipc --fork --kill-child sh Tests/Readme/enter.sh "$root" "$1" </dev/null \
+  unshare --mount --pid --uts --ipc --fork --kill-child sh Tests/Readme/enter.sh "$root" "$1" "$PWD" </dev/null \
     >"$work/$1.log" 2>&1 || status=$?
-  mv "$root/srv/tern/.build" "$work/build"
+  mv "$root$PWD/.build" "$work/build"
   grep -aE '^\$ |^[0-9]+ s, CPU |^[0-9]+ passed, ' "$work/$1.log" || true
   [ $status = 0 ] || { tail -n 30 "$work/$1.log" >&2; fail "as $1, a command failed"; }
   rm -rf "$root"
@@ -66,7 +67,10 @@ for word in 'make up' 'make test' 'tern kill' 'tern drill'; do
 done
 sh scripts/packages.sh readme
 mkdir -p "$work"
-[ -n "${KEEP:-}" ] || rm -rf "$work/build"
+rm -rf "$work/build"
+mkdir "$work/build"
+[ -z "${BUILT:-}" ] || find .build -mindepth 1 -maxdepth 1 ! -name readme ! -name compose ! -name install ! -name vm \
+  ! -name tools -exec cp -a -t "$work/build" {} +
 make_base
 for who in "$@"; do try "$who"; done
 echo "everything passed"
