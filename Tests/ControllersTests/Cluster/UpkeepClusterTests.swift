@@ -13,9 +13,10 @@ struct UpkeepClusterTests {
                 .nodes, namespace: nil,
                 ["metadata": ["name": "w1"], "status": ["capacity": ["cpu": "4", "memory": "1Gi"]]])
             let wanted = pod("a", on: "w1", cpu: "300m", spec: spec)["spec"] ?? [:]
-            let made = try await cluster.wait("the pod") {
-                try await cluster.make(.pods, ["metadata": ["name": "a"], "spec": wanted])
+            _ = try await cluster.wait("the account") {
+                try await cluster.client.get(.serviceAccounts, namespace: "default", name: "default")
             }
+            let made = try await cluster.make(.pods, ["metadata": ["name": "a"], "spec": wanted])
             try await body(cluster, made)
         } catch { Issue.record(error) }
         await cluster.stop()
