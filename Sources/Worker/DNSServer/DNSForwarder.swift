@@ -1,6 +1,6 @@
 // Forwards DNS queries for names outside the cluster to upstream servers, over UDP, or over TCP if the client used TCP.
 // Each query has its own socket, with a fresh port and ID, and only the connected server's matching response is
-// accepted. Servers are tried in order, and one that timed out is tried last for a while. Concurrent queries are
+// accepted. Servers are tried in order, those that do not answer last (`UpstreamHealth`). Concurrent queries are
 // limited, and shared fairly among clients.
 import Logging
 import NIOCore
@@ -12,8 +12,6 @@ import Synchronization
 final class DNSForwarder: Sendable {
     static let pendingQueriesMax = 1024
     static let attemptsMax = 3
-    /// How long a server that failed is tried last.
-    static let penaltySeconds = 10
 
     private struct State {
         var servers: [SocketAddress] = []
@@ -21,8 +19,9 @@ final class DNSForwarder: Sendable {
         var stubs: [ArraySlice<String>: [SocketAddress]] = [:]
         /// Shares the limit on concurrent queries among the clients.
         var slots = FairSlots(DNSForwarder.pendingQueriesMax)
-        /// The time until which each server that failed is tried last.
-        var penalizedUntil: [SocketAddress: NIODeadline] = [:]
+        var health = UpstreamHealth()
+
+        mutating func forgetUnusedServers() { health.keep(Set(servers + stubs.values.joined())) }
     }
     private let attemptTimeout: TimeAmount
     private let loop: any EventLoop
@@ -39,14 +38,20 @@ final class DNSForwarder: Sendable {
     /// Replaces the upstream servers. Each is an address with an optional `#port`. Queries in flight are not affected.
     func use(_ upstreams: [String]) {
         let servers: [SocketAddress] = addresses(upstreams)
-        state.withLock { ($0.servers, $0.penalizedUntil) = (servers, [:]) }
+        state.withLock {
+            $0.servers = servers
+            $0.forgetUnusedServers()
+        }
     }
 
     func use(stubDomains: [DNSName: [String]]) {
         let stubs: [ArraySlice<String>: [SocketAddress]] = Dictionary(
             stubDomains.map { ($0.labels[...], addresses($1)) }
         ) { $1 }
-        state.withLock { ($0.stubs, $0.penalizedUntil) = (stubs, [:]) }
+        state.withLock {
+            $0.stubs = stubs
+            $0.forgetUnusedServers()
+        }
     }
 
     private func addresses(_ upstreams: [String]) -> [SocketAddress] {
@@ -68,21 +73,20 @@ final class DNSForwarder: Sendable {
         _ question: DNSQuestion, for query: DNSQuery, client: String, overTCP: Bool,
         _ reply: @escaping @Sendable (ForwardedAnswer?) -> Void
     ) {
-        let serversToTry: [SocketAddress]? = state.withLock { state in
+        let plan: (order: [SocketAddress], trials: [SocketAddress])? = state.withLock { state in
             // The longest stub domain wins.
             let labels: [String] = question.name.labels
             let servers: [SocketAddress] =
                 (0...labels.count).compactMap { state.stubs[labels[$0...]] }.first ?? state.servers
             guard !servers.isEmpty, state.slots.reserve(client) else { return nil }
-            let now = NIODeadline.now()
-            let penalized = servers.filter { state.penalizedUntil[$0].map { $0 > now } ?? false }
-            let ordered = servers.filter { !penalized.contains($0) } + penalized
-            // A single server is tried twice, because a packet may be lost.
-            return Array((ordered.count == 1 ? ordered + ordered : ordered).prefix(Self.attemptsMax))
+            return state.health.plan(servers, overTCP: overTCP, now: .now())
         }
-        guard let serversToTry else { return reply(nil) }
+        guard let (order, trials) = plan else { return reply(nil) }
         let exchange = Exchange(question: question, query: query, overTCP: overTCP)
-        tryServers(exchange, serversToTry[...], fallback: nil) { [self] answer in
+        for server in trials { tryServers(exchange, [server], fallback: nil) { _ in } }
+        // A single server is tried twice, because a packet may be lost.
+        let attempts = (order.count == 1 ? order + order : order).prefix(Self.attemptsMax)
+        tryServers(exchange, attempts, fallback: nil) { [self] answer in
             state.withLock { $0.slots.release(client) }
             reply(answer)
         }
@@ -123,7 +127,7 @@ final class DNSForwarder: Sendable {
                 channel.whenSuccess { $0.close(promise: nil) }
                 switch result {
                 case .success(let answer):
-                    state.withLock { _ = $0.penalizedUntil.removeValue(forKey: server) }
+                    record(server, exchange, hasAnswered: true)
                     // After SERVFAIL or REFUSED, try the next server, and keep this answer as a fallback.
                     if [DNSCode.serverFailure, DNSCode.refused].contains(answer.code), servers.count > 1 {
                         tryServers(exchange, servers.dropFirst(), fallback: answer, done)
@@ -131,11 +135,15 @@ final class DNSForwarder: Sendable {
                         done(answer)
                     }
                 case .failure:
-                    state.withLock { $0.penalizedUntil[server] = .now() + .seconds(Int64(Self.penaltySeconds)) }
+                    record(server, exchange, hasAnswered: false)
                     tryServers(exchange, servers.dropFirst(), fallback: fallback, done)
                 }
             }
         }
+    }
+
+    private func record(_ server: SocketAddress, _ exchange: Exchange, hasAnswered: Bool) {
+        state.withLock { $0.health.record(server, overTCP: exchange.overTCP, hasAnswered: hasAnswered, now: .now()) }
     }
 
     private func connectUDP(
