@@ -100,6 +100,41 @@ private struct Lab {
         }
     }
 
+    @Test func `a worker with only terminating pods answers while no worker with ready pods does`() throws {
+        let addresses = Lab.addresses(10)
+        var lab = Lab()
+        for number in 0..<3 { lab.start(number, addresses) }
+        try lab.run(2000)
+        for number in 0..<2 { lab.groups[Lab.link(number)]?.set(.init(addresses: addresses, draining: addresses)) }
+        lab.groups[Lab.link(2)]?.set(.init(addresses: addresses, isPreferred: false))
+        try lab.run(50)
+        #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(2)] })
+        lab.groups[Lab.link(2)] = nil
+        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
+        let shared = lab.holders(addresses)
+        #expect(shared.values.allSatisfy { $0.count == 1 })
+        try lab.run(2000)
+        #expect(lab.holders(addresses) == shared)
+        lab.groups[Lab.link(0)]?.set(.init(addresses: addresses))
+        try lab.run(50)
+        lab.groups[Lab.link(1)]?.set(.init(addresses: addresses))
+        try lab.run(50)
+        #expect(lab.holders(addresses) == shared)
+    }
+
+    @Test func `a draining worker and an impaired one never both leave an address`() throws {
+        let addresses = Lab.addresses(10)
+        var lab = Lab()
+        for number in 0..<2 { lab.start(number, addresses) }
+        lab.groups[Lab.link(0)]?.set(.init(addresses: addresses, draining: addresses))
+        lab.groups[Lab.link(1)]?.set(.init(addresses: addresses, impairment: 2))
+        try lab.run(AddressGroup.stepAsideMilliseconds + 2000)
+        for _ in 0..<50 {
+            try lab.run(Lab.stepMilliseconds)
+            #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(0)] })
+        }
+    }
+
     @Test func `every address has one worker, and each worker about its share`() throws {
         let lab = try lab(4)
         #expect(lab.holders(addresses).values.allSatisfy { $0.count == 1 })

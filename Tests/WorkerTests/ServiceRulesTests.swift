@@ -254,21 +254,30 @@ struct ServiceRulesTests {
             return service
         }
         let local: JSON = ["externalTrafficPolicy": "Local"]
+        let ending: JSON = ["ready": false, "serving": true, "terminating": true]
         let state = Sample.state(
             [
                 service("all", "192.0.2.1", named: "192.0.2.1"),
                 service("here", "192.0.2.2", named: "192.0.2.2", local),
                 service("there", "192.0.2.3", named: "192.0.2.3", local), service("other", "192.0.2.4", named: nil),
+                service("ending", "192.0.2.7", named: "192.0.2.7", local),
+                service("ended", "192.0.2.8", named: "192.0.2.8", local),
                 service("forged", "192.0.2.5", named: "192.0.2.6"), service("master", "192.0.2.9", named: "192.0.2.9")
             ],
             [
-                Sample.slice("here", [Sample.endpoint("10.244.1.2")]),
+                Sample.slice("here", [Sample.endpoint("10.244.1.2"), Sample.endpoint("10.244.1.3", ending)]),
+                Sample.slice("ending", [Sample.endpoint("10.244.1.4", ending)]),
+                Sample.slice("ended", [Sample.endpoint("10.244.1.5", ["ready": false, "terminating": true])]),
                 Sample.slice("there", [Sample.endpoint("10.244.2.2", node: "w2")])
             ])
         let master = ServiceTarget(address: try #require(IPAddress("192.0.2.9")), port: 6443)
         let found = state.announcedAddresses(except: ReservedAddresses(places: [master]))
         let texts = Dictionary(uniqueKeysWithValues: found.map { ($0.key.description, $0.value) })
-        #expect(texts == ["192.0.2.1": true, "192.0.2.2": true, "192.0.2.3": false])
+        let wanted: [String: AddressSupport] = [
+            "192.0.2.1": .served, "192.0.2.2": .served, "192.0.2.3": .unserved, "192.0.2.7": .draining,
+            "192.0.2.8": .unserved
+        ]
+        #expect(texts == wanted)
     }
 
     @Test func `a load balancer gets the number of the node's ready endpoints, in kube-proxy's words`() {

@@ -82,19 +82,34 @@ package struct ServiceState: Sendable {
         return Set(local.map(\.target.address))
     }
 
-    /// Returns the load balancer addresses that workers announce, each with whether this node can serve it. With the
-    /// policy `Local`, that requires a ready local endpoint. Addresses in `reserved` are left out.
-    package func announcedAddresses(except reserved: ReservedAddresses) -> [IPAddress: Bool] {
-        var isServedByAddress: [IPAddress: Bool] = [:]
+    /// Returns the load balancer addresses that workers announce, each with how this node can serve it. Addresses in
+    /// `reserved` are left out.
+    package func announcedAddresses(except reserved: ReservedAddresses) -> [IPAddress: AddressSupport] {
+        var supports: [IPAddress: AddressSupport] = [:]
         for key in announcedKeys {
             guard let service = services[key] else { continue }
-            let isServed = !service.isExternalPolicyLocal || !localAddresses(service).isEmpty
+            let support = support(of: service)
             for address in service.announcedAddresses where reserved.isUnreserved(address) {
-                isServedByAddress[address] = isServed || isServedByAddress[address] == true
+                supports[address] = max(support, supports[address] ?? .unserved)
             }
         }
-        return isServedByAddress
+        return supports
     }
+
+    /// Judges the endpoints to which the rules send the connections of outside clients.
+    private func support(of service: ProxyService) -> AddressSupport {
+        guard service.isExternalPolicyLocal else { return .served }
+        let local = service.ports.flatMap { EndpointChoice(endpoints(service.key, $0.key), node: "", zone: zone).local }
+        return local.isEmpty ? .unserved : local.contains(where: \.isReady) ? .served : .draining
+    }
+}
+
+/// How a node can serve the address of a load balancer, from worst to best.
+package enum AddressSupport: Comparable, Sendable {
+    case unserved
+    /// The policy is `Local`, and the node's only pods are terminating but still serve.
+    case draining
+    case served
 }
 
 /// The data that a Service's `healthCheckNodePort` reports.

@@ -15,6 +15,8 @@ package struct AnnouncedAddresses: Hashable, Sendable {
     package var known: Set<IPAddress>
     /// The addresses that this node can serve.
     package var served: Set<IPAddress>
+    /// Those of `served` that only terminating pods serve.
+    var draining: Set<IPAddress> = []
     /// False if other nodes should take over where they can.
     package var isPreferred: Bool
     /// How badly this node would serve them; 0 if it is well.
@@ -205,7 +207,8 @@ private final class AnnouncerLoop {
                 let served = addresses.intersection(wanted.served)
                 networks[device]?.group.set(
                     AddressGroup.Offer(
-                        addresses: served, isPreferred: wanted.isPreferred, impairment: wanted.impairment))
+                        addresses: served, draining: wanted.draining, isPreferred: wanted.isPreferred,
+                        impairment: wanted.impairment))
             }
             lastError = ""
         } catch {

@@ -214,14 +214,15 @@ final class ServiceAgent: Sendable {
     /// Passes the load balancer addresses to the announcer. Call it only after their rules have been applied.
     private func announce() {
         guard let announcer else { return }
-        // Pairs of an address and whether this node can serve it.
-        let addresses = states.withLock { states in
-            places.flatMap { states[$0.family]?.announcedAddresses(except: $0.reserved).map { ($0, $1) } ?? [] }
+        let supports = states.withLock { states in
+            places.flatMap { states[$0.family]?.announcedAddresses(except: $0.reserved) ?? [:] }
         }
         let role = announcerRole.withLock { $0 }
-        let known = addresses.map { address, _ in address }
-        let served = role.isExcluded ? [] : addresses.filter { _, isServed in isServed }.map { address, _ in address }
-        announcer.set(AnnouncedAddresses(known: Set(known), served: Set(served), isPreferred: role.isPreferred))
+        let served = role.isExcluded ? [] : supports.filter { $0.value != .unserved }
+        var addresses = AnnouncedAddresses(
+            known: Set(supports.map(\.key)), served: Set(served.map(\.key)), isPreferred: role.isPreferred)
+        addresses.draining = Set(served.filter { $0.value == .draining }.map(\.key))
+        announcer.set(addresses)
     }
 
     /// Applies the pending changes of each IP family, even if another family fails. Returns whether all succeeded.

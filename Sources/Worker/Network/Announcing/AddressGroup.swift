@@ -24,12 +24,18 @@ package struct AddressGroup: Sendable {
     /// The addresses that a worker can serve.
     package struct Offer: Hashable, Sendable {
         package var addresses: Set<IPAddress>
+        /// The addresses that only terminating pods serve here. A worker with ready pods takes them at once.
+        package var draining: Set<IPAddress>
         /// False if other workers should take the addresses where they can.
         package var isPreferred: Bool
         /// How badly the worker would serve them; 0 if it is well.
         package var impairment: UInt8
-        package init(addresses: Set<IPAddress> = [], isPreferred: Bool = true, impairment: UInt8 = 0) {
-            (self.addresses, self.isPreferred, self.impairment) = (addresses, isPreferred, impairment)
+        package init(
+            addresses: Set<IPAddress> = [], draining: Set<IPAddress> = [], isPreferred: Bool = true,
+            impairment: UInt8 = 0
+        ) {
+            (self.addresses, self.draining) = (addresses, draining)
+            (self.isPreferred, self.impairment) = (isPreferred, impairment)
         }
     }
 
@@ -45,8 +51,8 @@ package struct AddressGroup: Sendable {
     private struct Peer: Hashable, Sendable {
         var isPreferred = true
         var impairment: UInt8 = 0
-        /// The addresses that the peer can serve, each with whether it currently announces the address.
-        var entries: [IPAddress: Bool] = [:]
+        /// The addresses that the peer can serve.
+        var entries: [IPAddress: Beacon.Entry] = [:]
         var lastHeard: Int64 = 0
     }
 
@@ -60,7 +66,7 @@ package struct AddressGroup: Sendable {
     private var contested: [IPAddress: Int64] = [:]
     /// The offered addresses that a less impaired worker serves too, each with the time since which one has.
     private var betterServed: [IPAddress: Int64] = [:]
-    /// The offered addresses that this worker leaves to less impaired ones. Its beacons omit them, so that the election
+    /// The offered addresses that this worker leaves to better ones. Its beacons omit them, so that the election
     /// needs no rule that earlier workers lack.
     private var withdrawn: Set<IPAddress> = []
     /// The end of the initial period in which this worker takes no address and sends no beacon.
@@ -95,7 +101,7 @@ package struct AddressGroup: Sendable {
         var peer = before ?? Peer()
         // A beacon lists the addresses that its sender can serve; `isHeld` marks those that it announces.
         peer.entries = peer.entries.filter { !beacon.range.contains($0.key) }
-        for entry in beacon.entries { peer.entries[entry.address] = entry.isHeld }
+        for entry in beacon.entries { peer.entries[entry.address] = entry }
         guard peer.entries.count <= Self.addressesMax else { return }
         // A peer that newly lists an address may have announced it while the two could not hear each other.
         for entry in beacon.entries where before?.entries[entry.address] == nil { announceAgain(entry.address) }
@@ -140,7 +146,9 @@ package struct AddressGroup: Sendable {
             held[address] = max(0, announcementsLeft - 1)
         }
         ready.announced.sort()
-        let entries = offer.addresses.subtracting(withdrawn).sorted().map { Beacon.Entry($0, isHeld: held[$0] != nil) }
+        let entries = offer.addresses.subtracting(withdrawn).sorted().map {
+            Beacon.Entry($0, isHeld: held[$0] != nil, isDraining: offer.draining.contains($0))
+        }
         let families = Set(entries.map(\.address.family))
         for family in advertisedFamilies.union(families).sorted() {
             ready.beacons += Beacon.all(
@@ -158,13 +166,17 @@ package struct AddressGroup: Sendable {
 
 /// The election.
 extension AddressGroup {
-    /// Withdraws from the addresses that a less impaired worker serves, and returns to those that none does.
+    /// Withdraws from the addresses that a better worker serves, and returns to those that none does. A worker is
+    /// better if it is less impaired, or equally so and has ready pods where this one is draining.
     private mutating func withdrawWhereWorse(_ now: Int64) {
-        if offer.impairment == 0, betterServed.isEmpty { return }
+        if offer.impairment == 0, betterServed.isEmpty, offer.draining.isEmpty, withdrawn.isEmpty { return }
         let better = peers.values.filter { $0.impairment < offer.impairment }
         let served = offer.addresses.filter { address in better.contains { $0.entries[address] != nil } }
         betterServed = Dictionary(uniqueKeysWithValues: served.map { ($0, betterServed[$0] ?? now) })
-        let due = Set(betterServed.filter { held[$0.key] == nil || now - $0.value >= Self.stepAsideMilliseconds }.keys)
+        var due = Set(betterServed.filter { held[$0.key] == nil || now - $0.value >= Self.stepAsideMilliseconds }.keys)
+        let noWorse = peers.values.filter { $0.impairment <= offer.impairment }
+        due.formUnion(
+            offer.draining.filter { address in noWorse.contains { $0.entries[address]?.isDraining == false } })
         guard due != withdrawn else { return }
         (withdrawn, needsElection, needsBeacon) = (due, true, true)
     }
@@ -189,7 +201,7 @@ extension AddressGroup {
         let ownRank = Self.rank(address, link, isPreferred: offer.isPreferred)
         var isHeldByLowerRank = false
         for (source, peer) in peers {
-            guard let isHeld = peer.entries[address] else { continue }
+            guard let isHeld = peer.entries[address]?.isHeld else { continue }
             if Self.rank(address, source, isPreferred: peer.isPreferred) > ownRank {
                 contested[address] = nil
                 return false

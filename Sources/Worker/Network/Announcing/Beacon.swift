@@ -26,7 +26,19 @@ package struct Beacon: Hashable, Sendable {
         package var address: IPAddress
         /// Whether the sender currently announces the address.
         package var isHeld: Bool
-        package init(_ address: IPAddress, isHeld: Bool) { (self.address, self.isHeld) = (address, isHeld) }
+        /// Whether only terminating pods serve the address at the sender. Earlier workers take such an entry for one
+        /// that is not held, which does no harm: the sender withdraws from an address that they list.
+        package var isDraining: Bool
+
+        package init(_ address: IPAddress, isHeld: Bool, isDraining: Bool = false) {
+            (self.address, self.isHeld, self.isDraining) = (address, isHeld, isDraining)
+        }
+
+        fileprivate init(_ address: IPAddress, flags: UInt8) {
+            self.init(address, isHeld: flags & 1 != 0, isDraining: flags & 2 != 0)
+        }
+
+        fileprivate var flags: UInt8 { (isHeld ? 1 : 0) | (isDraining ? 2 : 0) }
     }
 
     /// False if other workers should take over where they can, because this worker's node accepts no new pods.
@@ -65,7 +77,7 @@ package struct Beacon: Hashable, Sendable {
             Array(election.rawValue.utf8) + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
         payload += range.lowerBound.bytes + range.upperBound.bytes
         payload += [UInt8(entries.count >> 8), UInt8(entries.count & 0xff)]
-        for entry in entries { payload += entry.address.bytes + [entry.isHeld ? 1 : 0] }
+        for entry in entries { payload += entry.address.bytes + [entry.flags] }
         if impairment != 0 { payload.append(impairment) }
         return LinkHeader(to: .broadcast, from: source, type: Self.etherType).frame(payload)
     }
@@ -93,7 +105,7 @@ package struct Beacon: Hashable, Sendable {
         entries = (0..<count).compactMap { index in
             let offset = headerSize + index * (addressSize + 1)
             return IPAddress(bytes: payload[offset..<offset + addressSize]).map {
-                Entry($0, isHeld: payload[offset + addressSize] == 1)
+                Entry($0, flags: payload[offset + addressSize])
             }
         }
         guard entries.allSatisfy({ lower <= $0.address && $0.address <= upper }) else { return nil }
