@@ -34,6 +34,7 @@ final class ActingRuntime: ContainerRuntime {
         var version = (name: "containerd", version: "1.6.20")
         var abilities = RuntimeCapabilities()
         var entries: [ContainerEntry] = []
+        var sandboxAddresses: [String] = []
         var sandboxConfigs: [SandboxConfig] = []
         var groupDriver: CgroupDriver? = .cgroupfs
         /// Images that are there; nil: every one.
@@ -72,7 +73,11 @@ final class ActingRuntime: ContainerRuntime {
         try note("removeSandbox", id)
         state.withLock { $0.sandboxes.removeAll { $0.id == id } }
     }
-    func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus { SandboxStatus() }
+    func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus {
+        var status = SandboxStatus()
+        status.ips = state.withLock { $0.sandboxAddresses }
+        return status
+    }
     func sandboxes() async throws(RuntimeError) -> [Sandbox] { state.withLock { $0.sandboxes } }
 
     func createContainer(
@@ -169,6 +174,8 @@ final class ActingRuntime: ContainerRuntime {
 
 /// A kubelet's executor over an acting runtime, with directories of its own.
 struct ExecutorBench {
+    /// The only address that is not in the node's pod CIDRs.
+    static let lostAddress = "10.244.9.9"
     let runtime = ActingRuntime()
     let client = MemoryClient()
     let root: String
@@ -185,6 +192,7 @@ struct ExecutorBench {
         configuration.makesPodCgroups = false
         configuration.resolvConf = root + "/resolv.conf"
         configuration.networkFile = root + "/network.conflist"
+        configuration.isAddressLost = { $0 == ExecutorBench.lostAddress }
         configuration.resolvedConf = root + "/resolved.conf"
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)

@@ -89,6 +89,7 @@ package final class Overlay {
         let index = try Self.makeDevice(wanted, links)
         devices = Dictionary(uniqueKeysWithValues: families.map { ($0, index) })
         try activate(index)
+        try removeEarlierAddresses(index)
         deviceSettings = try links.vxlan(Self.device)
     }
 
@@ -118,6 +119,14 @@ package final class Overlay {
         }
     }
 
+    /// Removes the addresses of pod CIDRs that the node no longer has. Each is the gateway to the CIDR's next owner.
+    private func removeEarlierAddresses(_ index: UInt32) throws(NetlinkError) {
+        let own = localNode.podNetworks.map(\.address)
+        for entry in try links.interfaceAddresses() where entry.device == index && entry.range.isSingleAddress {
+            if !own.contains(entry.address) { try links.removeAddress(entry.address, from: index) }
+        }
+    }
+
     /// Creates the VXLAN device, replacing one with other settings, and returns its index.
     private static func makeDevice(_ wanted: VXLANDevice, _ links: Links) throws(NetlinkError) -> UInt32 {
         if let old = links.index(of: device), try links.vxlan(device) != wanted { try links.delete(link: old) }
@@ -142,16 +151,21 @@ package final class Overlay {
         var errors: [NetlinkError] = []
         remove(old, except: new, &errors)
         add(new, except: old, &errors)
-        // Remove the routes of an earlier run that are no longer wanted.
-        if before == nil {
-            for (family, device) in devices {
-                for route in try links.routes(family, origin: origin) where route.device == device {
-                    if !new.routes.contains(route) { try links.removeRoute(route) }
-                }
-            }
-        }
+        if before == nil { remove(try installed(), except: new, &errors) }
         if let firstError = errors.first { throw firstError }
         current = wanted
+    }
+
+    /// The entries that the kernel has for this backend, which include those of an earlier run.
+    private func installed() throws(NetlinkError) -> Entries {
+        var found = Entries()
+        for (family, device) in devices {
+            found.routes.formUnion(try links.routes(family, origin: origin).filter { $0.device == device })
+        }
+        guard let vni = tunnelNumber, let device = devices.values.first else { return found }
+        for family in devices.keys { found.neighbours.formUnion(try present(family.number, on: device, vni: 0)) }
+        found.forwarding = Set(try present(AF_BRIDGE, on: device, vni: vni))
+        return found
     }
 
     /// The result of `restore`.

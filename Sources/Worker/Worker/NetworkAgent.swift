@@ -28,8 +28,9 @@ package final class NetworkAgent: Sendable {
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
     private let wakeUpSignal: AsyncStream<Void>.Continuation
-    /// The node's pod CIDRs as the kubelet reported them: at most one per family, the primary family first.
-    private let podRanges = Mutex<[CIDR]>([])
+    /// The node's pod CIDRs as the kubelet reported them: at most one per family, the primary family first. It is
+    /// nil until the kubelet has read its Node.
+    private let podRanges = Mutex<[CIDR]?>(nil)
     /// The current filter for incoming VXLAN packets; nil until the peers are known.
     private let tunnelFilter = Mutex<TunnelFilter?>(nil)
     /// The interface indexes of the devices through which pods of other nodes are reached.
@@ -38,8 +39,8 @@ package final class NetworkAgent: Sendable {
     private let isDamaged = Mutex(false)
     /// The error from the last failed attempt to create the overlay.
     private let setupError = Mutex<String?>(nil)
-    /// How long a problem must last before it makes the node NotReady, which leads to the eviction of its pods. An address
-    /// that is being renewed is missing only briefly.
+    /// How long a problem must last before it makes the node NotReady, which leads to the eviction of its pods. An
+    /// address that is being renewed is missing only briefly.
     private static let problemGraceNanoseconds: Int64 = 5_000_000_000
     /// When `currentProblem` was first seen, in nanoseconds of the steady clock; nil while there is none.
     private let problemSince = Mutex<Int64?>(nil)
@@ -105,9 +106,20 @@ package final class NetworkAgent: Sendable {
     func setPodRanges(_ texts: [String]) {
         let families = configuration.network.families
         let ranges = texts.compactMap { CIDR($0) }.filter { families.contains($0.family) }.firstOfEachFamily
-        guard !ranges.isEmpty else { return }
         podRanges.withLock { $0 = ranges }
         wakeUpSignal.yield()
+    }
+
+    /// Whether a pod of this node has an address that is no longer the node's to give.
+    func hasLost(_ address: String) -> Bool { leases.isLost(address, under: assignment) }
+
+    private var leases: AddressLeases { AddressLeases(dataDirectory: configuration.dataDirectory) }
+
+    private var assignment: RangeAssignment {
+        guard let reported = podRanges.withLock({ $0 }) else { return .unknown }
+        guard reported.isEmpty else { return .assigned(reported) }
+        let others = nodes.all.map(\.overlay).filter { $0.node != configuration.name }
+        return .pending(ofOthers: others.flatMap(\.podNetworks))
     }
 
     /// The reason why pods on other nodes are unreachable, once it has lasted for `problemGraceNanoseconds`;
@@ -124,6 +136,7 @@ package final class NetworkAgent: Sendable {
 
     private var currentProblem: String? {
         if let setupError = setupError.withLock({ $0 }) { return setupError }
+        if case .pending = assignment { return "the masters have assigned no pod CIDR to this node" }
         guard let address = configuration.network.tunnelAddresses.first else { return nil }
         do throws(NetlinkError) {
             return try LocalAddresses.all().contains(address) ? nil : "this machine has no address \(address) any more"
@@ -134,7 +147,7 @@ package final class NetworkAgent: Sendable {
     /// informer sees it. The kubelet rereads its Node only with the next status report, and pods that start before then
     /// would lack an address. Without masters the kubelet has none, and the last known Node has them.
     private var effectivePodRanges: [CIDR] {
-        let fromKubelet = podRanges.withLock { $0 }
+        let fromKubelet = podRanges.withLock { $0 } ?? []
         let families = configuration.network.families
         let listed = (nodes.get(configuration.name)?.overlay.podNetworks ?? []).filter { families.contains($0.family) }
         return listed.starts(with: fromKubelet) ? listed : fromKubelet
@@ -187,6 +200,10 @@ package final class NetworkAgent: Sendable {
             }
             ranges = currentRanges
         }
+        if currentRanges.isEmpty, ranges.contains(where: { assignment.excludes($0.address) }) {
+            try giveUp(ranges)
+            (overlay, ranges) = (nil, [])
+        }
         setupError.withLock { $0 = nil }
         guard let overlay else { return }
         // Update the filter even if a peer could not be reconciled, and throw that error afterwards.
@@ -195,6 +212,15 @@ package final class NetworkAgent: Sendable {
         try outcome.get()
         guard loss != .whole else { return }
         board.repaired(loss == .gone && overlay.tunnelNumber != nil ? "the device \(Overlay.device)" : Self.routesPart)
+    }
+
+    /// Removes the overlay, whose addresses another node has now. The CNI configuration stays, because the runtime
+    /// needs it to stop the pods' sandboxes.
+    private func giveUp(_ ranges: [CIDR]) throws {
+        try Overlay.remove()
+        wired.withLock { $0?.ranges = [] }
+        let pods = ranges.map(\.description).joined(separator: ",")
+        logger.warning("another node has this node's earlier pod CIDR", metadata: ["pods": "\(pods)"])
     }
 
     /// Restores vanished routes and entries. Returns `.gone` if the overlay has to be recreated.
@@ -277,7 +303,7 @@ package final class NetworkAgent: Sendable {
         }
         try loadTables()
         let text = CNIConfiguration.text(
-            podNetworks: ranges, mtu: overlay.mtu, dataDirectory: "\(configuration.dataDirectory)/cni-addresses")
+            podNetworks: ranges, mtu: overlay.mtu, dataDirectory: leases.directory)
         try CNIConfigurationFile(logger: logger).write(text)
         wired.withLock { $0 = (ranges, text) }
         let pods = ranges.map(\.description).joined(separator: ",")

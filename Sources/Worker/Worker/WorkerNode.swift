@@ -321,6 +321,7 @@ package final class WorkerNode: Sendable {
         let external = configuration.overlay == .foreign ? externalNetworking : nil
         // The reason why the node's network is not ready, or nil. With an external network, `network` is not asked.
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
+        if external == nil { settings.isAddressLost = { network.hasLost($0) } }
         return try Kubelet(
             configuration: settings, client: patientClient, runtime: runtime, group: group, logger: logger,
             metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,

@@ -340,6 +340,34 @@ struct AddressRangeTests {
             ])
     }
 
+    private func running(on node: String, _ addresses: String..., phase: JSON = "Running") -> PodView {
+        let status: JSON = ["phase": phase, "podIPs": .array(addresses.map { ["ip": .string($0)] })]
+        return PodView(pod("p", on: node, status: status))
+    }
+
+    @Test func `a node gets back the ranges of its pods, and a new node avoids those of an absent one`() throws {
+        let ranges = [try #require(PodRange()), try #require(PodRange("fd00::/60"))]
+        let pods = [
+            running(on: "w2", "10.244.2.5", "fd00:0:0:3::5"), running(on: "w2", "10.244.2.6"),
+            running(on: "w2", "10.244.0.9"), running(on: "absent", "10.244.1.2", "fd00::2"),
+            running(on: "new", "10.244.7.2", phase: "Succeeded")
+        ]
+        #expect(
+            all(NodeIPAMPlan.changes([node("new"), node("w2")].map(view), ranges, pods: pods)) == [
+                "w2": ["10.244.2.0/24", "fd00:0:0:3::/64"], "new": ["10.244.3.0/24", "fd00:0:0:1::/64"]
+            ])
+    }
+
+    @Test func `pods get no range that another node has, and keep none from a node that has no other`() throws {
+        let range = try #require(PodRange("10.0.0.0/22"))
+        let nodes = [node("a"), node("b", cidr: "10.0.0.0/24"), node("c"), node("d")].map(view)
+        let pods = [running(on: "c", "10.0.0.2"), running(on: "d", "10.0.1.2"), running(on: "absent", "10.0.3.2")]
+        #expect(
+            ranges(NodeIPAMPlan.changes(nodes, [range], pods: pods)) == [
+                "a": "10.0.2.0/24", "c": "10.0.3.0/24", "d": "10.0.1.0/24"
+            ])
+    }
+
     @Test func `a node gets no range while those of one family are exhausted`() throws {
         let ranges = [try #require(PodRange()), try #require(PodRange("fd00::/63"))]
         let changes = NodeIPAMPlan.changes([node("w1"), node("w2"), node("w3")].map(view), ranges)

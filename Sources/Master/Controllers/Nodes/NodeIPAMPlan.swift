@@ -1,23 +1,30 @@
-// Assigns each node a pod CIDR for each IP family. It takes the lowest free CIDR, so the result is deterministic. No
-// CIDR is assigned twice, because the controller plans all nodes under one queue key and waits until its cache shows
-// the last assignment. No I/O.
+// Assigns each node a pod CIDR for each IP family. A node whose Node was deleted gets back the CIDR in which its pods
+// still run; any other gets the lowest free one. No CIDR is assigned twice, because the controller plans all nodes
+// under one queue key and waits until its cache shows the last assignment. No I/O.
 
 import API
 
 package enum NodeIPAMPlan {
     /// `ranges` has the cluster CIDR of each IP family, the primary one first. A node keeps the pod CIDRs that it has,
-    /// and gets one for each family that it lacks.
-    package static func changes(_ nodes: [NodeView], _ ranges: [PodRange]) -> [Change] {
-        var pools = ranges.map { Pool(range: $0) }
+    /// and gets one for each family that it lacks. `pods` must include those of the nodes that lack one or do not
+    /// exist.
+    package static func changes(_ nodes: [NodeView], _ ranges: [PodRange], pods: [PodView] = []) -> [Change] {
+        let addressed = pods.filter { !$0.isOnHostNetwork && !$0.isFinished }
+        var pools = ranges.map { Pool(range: $0, pods: addressed) }
         for text in nodes.flatMap(\.podCIDRs) { for i in pools.indices { pools[i].markUsed(text) } }
         // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
         let incomplete = nodes.filter { node in
             !node.podFamilies.contains(nil) && ranges.contains { !node.podFamilies.contains($0.family) }
         }
         var changes: [Change] = []
-        for node in incomplete.sorted(by: { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }) {
+        // Returning nodes come first, because the last free CIDRs may be theirs.
+        let returning = Set(incomplete.map(\.name).filter { name in pools.contains { $0.earlier(of: name) != nil } })
+        func rank(_ node: NodeView) -> (Int, Int64, String) {
+            (returning.contains(node.name) ? 0 : 1, node.createdAt, node.name)
+        }
+        for node in incomplete.sorted(by: { rank($0) < rank($1) }) {
             let missing = pools.indices.filter { !node.podFamilies.contains(pools[$0].range.family) }
-            guard missing.allSatisfy({ pools[$0].advanceToFree() }) else {
+            guard missing.allSatisfy({ pools[$0].hasFree }) else {
                 changes.append(
                     .event(
                         NewEvent(
@@ -25,7 +32,7 @@ package enum NodeIPAMPlan {
                             "Node \(node.name) status is now: CIDRNotAvailable")))
                 continue
             }
-            let all = node.podCIDRs + missing.compactMap { pools[$0].take() }
+            let all = node.podCIDRs + missing.compactMap { pools[$0].take(for: node.name) }
             let patch: JSON = [
                 "metadata": ["resourceVersion": .string(node.resourceVersion)],
                 "spec": ["podCIDR": .string(all[0]), "podCIDRs": .array(all.map { .string($0) })]
@@ -41,25 +48,44 @@ package enum NodeIPAMPlan {
     /// The allocator for one cluster CIDR. It identifies each per-node CIDR by its index.
     private struct Pool {
         let range: PodRange
+        /// The CIDRs in which each node's pods have addresses, with the number of these pods.
+        private var occupiedByNode: [String: [UInt32: Int]] = [:]
+        private var occupied: Set<UInt32> = []
         private var used: Set<UInt32> = []
+        /// Every CIDR before this one is used or occupied.
         private var next: UInt32 = 0
 
-        init(range: PodRange) { self.range = range }
+        init(range: PodRange, pods: [PodView]) {
+            self.range = range
+            for pod in pods {
+                for address in pod.addresses.compactMap({ IPAddress($0) }) {
+                    guard let index = range.indexes(of: CIDR(address).description)?.lowerBound else { continue }
+                    occupiedByNode[pod.nodeName, default: [:]][index, default: 0] += 1
+                    occupied.insert(index)
+                }
+            }
+        }
+
+        var hasFree: Bool { used.count < range.count }
 
         mutating func markUsed(_ text: String) {
             if let indexes = range.indexes(of: text) { used.formUnion(indexes) }
         }
 
-        /// Moves `next` to the first free index. Returns false if none is free.
-        mutating func advanceToFree() -> Bool {
-            while next < range.count && used.contains(next) { next += 1 }
-            return next < range.count
+        /// The free CIDR with most of the node's pods.
+        func earlier(of node: String) -> UInt32? {
+            let free = (occupiedByNode[node] ?? [:]).filter { !used.contains($0.key) }
+            return free.max { ($0.value, $1.key) < ($1.value, $0.key) }?.key
         }
 
-        mutating func take() -> String? {
-            guard advanceToFree() else { return nil }
-            used.insert(next)
-            return range.text(next)
+        /// Takes the node's earlier CIDR, or else the lowest without any pod. One in which pods of
+        /// another node run is the last resort.
+        mutating func take(for node: String) -> String? {
+            while next < range.count && (used.contains(next) || occupied.contains(next)) { next += 1 }
+            let lowest = next < range.count ? next : occupied.subtracting(used).min()
+            guard let index = earlier(of: node) ?? lowest else { return nil }
+            used.insert(index)
+            return range.text(index)
         }
     }
 }

@@ -37,7 +37,10 @@ struct NodeLoops: ControllerArea {
         lifecycle = Self.lifecycle(setup, health, isSettled)
         eviction = Self.eviction(setup)
         ranges = Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
-            await leader.perform(apart: NodeIPAMPlan.changes(caches.nodes.all, options.podRanges).map { [$0] })
+            let nodes = caches.nodes.all
+            let complete = Set(nodes.filter { !NodeIPAMPlan.isIncomplete($0, options.podRanges) }.map(\.name))
+            let pods = complete.count == nodes.count ? [] : caches.pods.all { !complete.contains($0.nodeName) }
+            return await leader.perform(apart: NodeIPAMPlan.changes(nodes, options.podRanges, pods: pods).map { [$0] })
         }
         roles = Loop("node-role-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
             var result = await leader.perform(NodeRolePlan.changes(caches.nodes.all, masters: options.masters()))

@@ -181,7 +181,11 @@ package final class PodExecutor: Sendable {
     func poll() async throws(RuntimeError) -> [String: ObservedPod] {
         prober.stalls.pollStarted(now: Clock.steady())
         defer { prober.stalls.pollEnded(now: Clock.steady()) }
-        return try await observer.poll()
+        return try await observer.poll().mapValues { observed in
+            var pod = observed
+            pod.hasLostAddress = pod.ips.contains(where: configuration.isAddressLost)
+            return pod
+        }
     }
 
     /// Performs one action and returns its outcome.
@@ -354,6 +358,12 @@ package final class PodExecutor: Sendable {
             warnOfMissingPullSecrets(context)
             let id = try await startSandbox(config, handler: handler)
             let status = try await runtime.sandboxStatus(id)
+            // The runtime may still use the CNI configuration of an earlier pod CIDR.
+            if let lost = status.ips.first(where: configuration.isAddressLost) {
+                try await runtime.stopSandbox(id)
+                try await runtime.removeSandbox(id)
+                return .sandboxFailed(message: "its address \(lost) is not in a pod CIDR of this node")
+            }
             var sandbox = Sandbox()
             sandbox.id = id
             sandbox.metadata = config.metadata

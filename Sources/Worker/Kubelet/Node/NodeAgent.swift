@@ -35,7 +35,8 @@ package final class NodeAgent: Sendable {
     private let trials: @Sendable () -> TrialReport?
 
     private struct State {
-        var podCIDRs: [String] = []
+        /// nil until the Node has been read.
+        var podCIDRs: [String]?
         /// The time of the last status write. It starts far in the past, so that the first one is due.
         var reportedAt: Nanoseconds = -.seconds(86_400)
         /// The readiness in the last status write; nil before the first.
@@ -96,7 +97,7 @@ package final class NodeAgent: Sendable {
         while !Task.isCancelled {
             let now = Clock.steady()
             let (problem, isStarting) = await readiness()
-            let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
+            let hasCIDR = state.withLock { $0.podCIDRs?.isEmpty == false }
             let (pressures, devices, trials) = (pressures(), devices(), trials())
             let hasChanged =
                 reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
@@ -277,7 +278,7 @@ package final class NodeAgent: Sendable {
         if cidrs.isEmpty, let single = node["spec", "podCIDR"]?.string?.nonEmpty { cidrs = [single] }
         let changed = state.withLock { state in
             defer { state.podCIDRs = cidrs }
-            return state.podCIDRs != cidrs && !cidrs.isEmpty
+            return state.podCIDRs != cidrs
         }
         if changed { onPodCIDRs(cidrs) }
     }

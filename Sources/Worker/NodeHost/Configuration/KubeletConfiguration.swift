@@ -24,6 +24,8 @@ package struct KubeletConfiguration: Sendable {
     package var runtimeProblem: @Sendable () -> String? = { nil }
     /// The reason why pods have no network; nil if they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
+    /// Whether a pod's address is no longer the node's, so that the pod needs a new sandbox.
+    package var isAddressLost: @Sendable (String) -> Bool = { _ in false }
     /// The CNI configuration that the worker writes. The file is absent if pods use another network.
     package var networkFile: String?
     package var clusterDNS = ["10.96.0.10"]

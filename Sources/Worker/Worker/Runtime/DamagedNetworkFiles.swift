@@ -20,7 +20,7 @@ package struct DamagedNetworkFiles: Sendable {
     private let leases: String
 
     package init(dataDirectory: String, results: String = "/var/lib/cni/results") {
-        (self.results, leases) = (results, "\(dataDirectory)/cni-addresses")
+        (self.results, leases) = (results, AddressLeases(dataDirectory: dataDirectory).directory)
     }
 
     package func remove() -> Outcome {
