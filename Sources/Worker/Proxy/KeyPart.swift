@@ -19,6 +19,11 @@ enum KeyPart {
         }
     }
 
+    /// The data type number as a part of a longer key. `nft` up to 1.0.2 takes each part's size from its type, and
+    /// aborts on `integer`, which has none. So an index is declared as a `mark`; later versions use `typeofExpression`
+    /// instead.
+    func typeInConcatenation(_ family: IPFamily) -> UInt32 { self == .endpointIndex ? 19 : dataType(family).type }
+
     /// Encodes the `typeof` expression that `nft` stores in a set's user data and needs to print the set, such as `ip
     /// daddr . meta l4proto . th dport . numgen random mod 65536`.
     static func typeofExpression(_ parts: [KeyPart], _ family: IPFamily) -> [UInt8] {

@@ -24,7 +24,8 @@ struct SetDeclaration {
         out.number(NFTA_SET_FLAGS.rawValue, flags)
         // The type of a concatenated key packs the types of its parts, 6 bits each.
         let parts = key.map { $0.dataType(out.family) }
-        out.number(NFTA_SET_KEY_TYPE.rawValue, parts.reduce(0) { ($0 << 6) | $1.type })
+        let types = key.count == 1 ? [parts[0].type] : key.map { $0.typeInConcatenation(out.family) }
+        out.number(NFTA_SET_KEY_TYPE.rawValue, types.reduce(0) { ($0 << 6) | $1 })
         out.number(NFTA_SET_KEY_LEN.rawValue, parts.reduce(0) { $0 + $1.bytes })
         switch value {
         case .none: break
