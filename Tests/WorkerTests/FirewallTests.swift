@@ -1,5 +1,5 @@
-// Whether a machine's firewall drops packets of pods, and the commands that open it: as the kernel tells it, and on real
-// rule sets in namespaces of the test.
+// Whether a machine's firewall drops packets of pods, and the commands that open it: as the kernel tells it, and on
+// real rule sets in namespaces of the test.
 import API
 import Network
 import Proxy
@@ -233,22 +233,22 @@ struct FirewallTests {
     @Test func `packets are followed through hundreds of rules, and on a machine that does not forward yet`() throws {
         try shell("echo 0 > /proc/sys/net/ipv4/ip_forward")
         try node.inside {
-            try NFTables().run("table ip own { chain forward { type filter hook forward priority 5; }; }")
-            try NFTables().run(String(repeating: "add rule ip own forward counter\n", count: 400))
+            try runNft("table ip own { chain forward { type filter hook forward priority 5; }; }")
+            try runNft(String(repeating: "add rule ip own forward counter\n", count: 400))
         }
         #expect(try findBlockage(checks[0]) == nil)
-        try node.inside { try NFTables().run("add rule ip own forward drop") }
+        try node.inside { try runNft("add rule ip own forward drop") }
         #expect(try findBlockage(checks[0])?.drops.map(\.direction) == [.fromPods, .toPods])
     }
 
     @Test func `a rule that drops one port alone is found, and one that drops other packets is not`() throws {
         try node.inside {
-            try NFTables().run(
+            try runNft(
                 "table ip own { chain input { type filter hook input priority 5; jump more; }; chain more { }; }")
-            try NFTables().run("add rule ip own more tcp dport 22 drop")
+            try runNft("add rule ip own more tcp dport 22 drop")
         }
         #expect(try findBlockage(checks[0]) == nil)
-        try node.inside { try NFTables().run("add rule ip own more udp dport 6453 drop") }
+        try node.inside { try runNft("add rule ip own more udp dport 6453 drop") }
         let trouble = try #require(try findBlockage(checks[0]))
         #expect(trouble.drops == [FirewallDrop(.toNode, ChainID("ip", "own", "input"))])
         #expect(try findBlockage(checks[1]) == nil)

@@ -140,7 +140,7 @@ struct PolicyAgentTests {
         agent = PolicyAgent(
             node: "w1", families: [.v4], services: [], client: client,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
-            load: { script in _ = try node.inside { try NFTables().run(script) } })
+            load: { script in try node.inside { try NFTables().run(script) } })
     }
 
     /// The masters' list, with pods that may neither send nor receive.

@@ -236,7 +236,7 @@ struct ServiceTrafficTests {
             }
 
             """
-        try node.inside { try NFTables().run(old) }
+        try node.inside { try runNft(old) }
         try apply([Sample.service("web", ip: "10.96.0.50")], [Sample.slice("web", [Sample.endpoint("10.244.1.2")])])
         #expect(try answers(.outside, "10.96.0.50", 80) == ["a"])
         let listing = try node.inside { try Subprocess.run(["nft", "list", "ruleset"]) }

@@ -57,7 +57,7 @@ struct SetupRepairTests {
             let wanted = try Self.run("nft list ruleset")
             try Self.run(Self.otherTable)
             #expect(try tables.repair(reader) == [])
-            try NFTables().run("flush ruleset\n\(saved)")
+            try runNft("flush ruleset\n\(saved)")
             #expect(try tables.repair(reader).map(\.name) == ["tern-host-ports", "tern-tunnel"])
             try Self.run("nft flush set ip tern-tunnel nodes")
             #expect(try tables.repair(reader).map(\.name) == ["tern-tunnel"])

@@ -39,12 +39,10 @@ package struct Conntrack {
     package func flows(
         _ family: IPFamily = .v4, where isWanted: (UDPFlow) -> Bool
     ) throws(NetlinkError) -> [UDPFlow] {
-        var matching: [UDPFlow] = []
         let request = Self.request(IPCTNL_MSG_CT_GET, family, flags: Int(NLM_F_DUMP))
-        try socket.dump(request, "list connections") { reply in
+        return try socket.dump(request, "list connections", into: [UDPFlow]()) { matching, reply in
             if let flow = Self.flow(reply), isWanted(flow) { matching.append(flow) }
         }
-        return matching
     }
 
     /// Deletes a conntrack entry, so that the client's next packet goes through the Service rules again.

@@ -46,17 +46,6 @@ package final class NetfilterSocket {
         guard isCommitted else { throw NetlinkError(request: "rules: no acknowledgement", errno: EIO) }
     }
 
-    /// Whether a table with this name exists in the IP family.
-    package func hasTable(_ name: String, _ family: IPFamily = .v4) throws(NetlinkError) -> Bool {
-        let socket = try NetlinkSocket(family: NETLINK_NETFILTER)
-        var request = NetlinkRequest(type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(NFT_MSG_GETTABLE.rawValue), flags: 0)
-        request.append(structure: nfgenmsg(nfgen_family: UInt8(family.number), version: UInt8(NFNETLINK_V0), res_id: 0))
-        request.attribute(Int(NFTA_TABLE_NAME.rawValue), text: name)
-        var exists = false
-        try socket.dump(request, "look for the table \(name)", ignoring: [ENOENT]) { _ in exists = true }
-        return exists
-    }
-
     /// A base chain, that is, a chain attached to a netfilter hook. It may belong to any program.
     package struct BaseChain: Hashable, Sendable {
         /// The chain's family, table and name.
@@ -103,12 +92,11 @@ package final class NetfilterSocket {
 
     /// Returns the handles of a table's rules. A rewritten rule gets a new handle, so they reveal changes.
     package func rules(_ family: String, _ table: String) throws(NetlinkError) -> [[UInt8]] {
-        // `family` is nft's name, such as "ip6". Find the kernel's number for it.
-        guard let number = (0...UInt8.max).first(where: { ChainID.family($0) == family }) else { return [] }
-        var request = Self.dumpRequest(NFT_MSG_GETRULE, number)
+        guard let number = KernelTable(keyword: family, table)?.family else { return [] }
+        var request = Self.dumpRequest(NFT_MSG_GETRULE, UInt8(number))
         request.attribute(Int(NFTA_RULE_TABLE.rawValue), text: table)
-        return try NetlinkSocket(family: NETLINK_NETFILTER).dump(request, "list rules").compactMap {
-            $0.attributes(after: MemoryLayout<nfgenmsg>.size)[UInt16(NFTA_RULE_HANDLE.rawValue)]
+        return try NetlinkSocket(family: NETLINK_NETFILTER).dump(request, "list rules", into: [[UInt8]]()) {
+            $0.append($1.attributes(after: MemoryLayout<nfgenmsg>.size)[UInt16(NFTA_RULE_HANDLE.rawValue)] ?? [])
         }
     }
 

@@ -1,12 +1,12 @@
-// Keeps the nftables tables that the worker writes as whole scripts. It remembers each table's last script with what the
-// kernel made of it, and runs the script again when the table differs. Tables of other programs are never read.
+// Keeps the nftables tables that the worker writes as whole scripts. It remembers each table's image with what the
+// kernel made of it, and writes the image again when the table differs. Tables of other programs are never read.
 import API
 import Network
 import Synchronization
 
 package final class KeptTables: Sendable {
     private struct Kept {
-        var script: String
+        var image: TableImage
         var content: TableContent
     }
 
@@ -33,16 +33,23 @@ package final class KeptTables: Sendable {
     /// Runs a script as one transaction. The part for each table must begin with the line `table FAMILY NAME {}`, and
     /// replace or delete the table. With `isOptional`, a refusal is thrown but does not count among the `failures`.
     package func load(_ script: String, isOptional: Bool = false) throws {
-        let parts = Self.parts(of: script)
+        let tables = NFTables.declaredTables(script).map { TableID($0) }
         try state.withLock { state in
-            do { try NFTables().run(script) } catch {
-                if !isOptional { for table in parts.keys { state.failures[table] = "\(error)" } }
+            let images: [TableImage]
+            do {
+                images = try NFTables().compile(script)
+                try TableImage.write(images)
+            } catch {
+                if !isOptional { for table in tables { state.failures[table] = "\(error)" } }
                 throw error
             }
-            // A table that cannot be read back must not be repaired with its earlier script.
-            for table in parts.keys { (state.tables[table], state.failures[table]) = (nil, nil) }
+            // A table that cannot be read back must not be repaired with its earlier image.
+            for table in tables { (state.tables[table], state.failures[table]) = (nil, nil) }
             let reader = try RuleReader()
-            for (table, part) in parts { state.tables[table] = Kept(script: part, content: try .read(table, reader)) }
+            for image in images {
+                let table = TableID(image.table)
+                state.tables[table] = Kept(image: image, content: try .read(table, reader))
+            }
         }
     }
 
@@ -51,8 +58,8 @@ package final class KeptTables: Sendable {
         try state.withLock { state in
             let content = try TableContent.read(table, try RuleReader())
             guard state.tables[table] == nil, content.identity != nil else { return content.identity != nil }
-            let listing = try NFTables().run("list table \(table)")
-            state.tables[table] = Kept(script: "table \(table) {}\ndelete table \(table)\n\(listing)", content: content)
+            let image = try TableImage(KernelTable(family: table.family.number, table.name), try RuleReader())
+            state.tables[table] = Kept(image: image, content: content)
             return true
         }
     }
@@ -65,7 +72,7 @@ package final class KeptTables: Sendable {
             var (repaired, isComplete): ([TableID], Bool) = ([], true)
             for (table, kept) in state.tables where try TableContent.read(table, reader) != kept.content {
                 do {
-                    try NFTables().run(kept.script)
+                    try TableImage.write([kept.image])
                     state.tables[table]?.content = try .read(table, reader)
                     if state.failures[table]?.hasPrefix(Self.repairFailure) == true { state.failures[table] = nil }
                     repaired.append(table)
@@ -80,18 +87,8 @@ package final class KeptTables: Sendable {
     }
 
     private static let repairFailure = "it cannot be written again: "
+}
 
-    /// Splits a script by table.
-    private static func parts(of script: String) -> [TableID: String] {
-        var parts: [TableID: String] = [:]
-        var current: TableID?
-        for line in script.utf8.split(separator: UInt8(ascii: "\n")).map({ Substring($0) }) {
-            if line.hasPrefix("table "), line.hasSuffix(" {}") {
-                let words = line.split(separator: " ")
-                current = TableID(words[1] == IPFamily.v4.keyword ? .v4 : .v6, String(words[2]))
-            }
-            if let current { parts[current, default: ""] += "\(line)\n" }
-        }
-        return parts
-    }
+extension TableID {
+    fileprivate init(_ table: KernelTable) { self.init(table.family == IPFamily.v4.number ? .v4 : .v6, table.name) }
 }

@@ -1,23 +1,60 @@
-// Calls libnftables, which is loaded at run time so that masters do not need it. One script is one atomic
-// transaction. Not thread-safe: its owner serialises the calls.
-import API
+// Writes whole nftables tables from scripts. libnftables parses the sets of all tables before it runs a script, and
+// crashes on some that newer versions have written. So it only ever runs in an empty network namespace, and the tables
+// that it makes there are copied to the node over netlink. It is loaded at run time, so that masters do not need it.
 import Glibc
 import Network
 
-/// The library cannot be loaded, or the kernel refused a script.
+/// The library cannot be loaded, a script was refused, or a table cannot be copied.
 package enum NFTablesError: Error, Sendable, Hashable, CustomStringConvertible {
     case libraryMissing(String)
     case refused(String)
+    case keepsChanging(set: String, table: String)
 
     package var description: String {
         switch self {
         case .libraryMissing(let reason): "libnftables cannot be loaded (install libnftables1): \(reason)"
         case .refused(let reason): "nftables refused the rules: \(reason)"
+        case .keepsChanging(let set, let table): "the set \(set) of \(table) changes whenever it is read"
         }
     }
 }
 
-package final class NFTables {
+package struct NFTables: Sendable {
+    package init() {}
+
+    /// Replaces the script's tables in one transaction. The script sees no table but its own. A table that it declares
+    /// with the line `table FAMILY NAME {}` and then deletes is removed. `device` is the one that the script names.
+    package func run(_ script: String, device: String? = nil) throws {
+        try TableImage.write(try compile(script, device: device))
+    }
+
+    /// Removes the tables for which `isRemoved` returns true.
+    package func remove(where isRemoved: (KernelTable) -> Bool) throws(NetlinkError) {
+        try TableImage.write(try RuleReader().tables().filter(isRemoved).map { TableImage(absent: $0) })
+    }
+
+    /// Returns the tables as the script leaves them, without changing the node's.
+    func compile(_ script: String, device: String? = nil) throws -> [TableImage] {
+        let made = try EmptyNetwork.run(device: device) {
+            try Library().run(script)
+            let reader = try RuleReader()
+            return try reader.tables().map { try TableImage($0, reader) }
+        }
+        let deleted = Self.declaredTables(script).filter { table in !made.contains { $0.table == table } }
+        return deleted.map { TableImage(absent: $0) } + made
+    }
+
+    static func declaredTables(_ script: String) -> [KernelTable] {
+        script.utf8.split(separator: UInt8(ascii: "\n")).map { Substring($0) }.compactMap { line in
+            guard line.hasPrefix("table "), line.hasSuffix(" {}") else { return nil }
+            let words = line.split(separator: " ")
+            return KernelTable(keyword: String(words[1]), String(words[2]))
+        }
+    }
+}
+
+/// A context of libnftables, for the network namespace in which it was created.
+private final class Library {
     private typealias NewContextFunction = @convention(c) (UInt32) -> OpaquePointer?
     private typealias RunFunction = @convention(c) (OpaquePointer, UnsafePointer<CChar>) -> Int32
     private typealias EnableBufferFunction = @convention(c) (OpaquePointer) -> Int32
@@ -26,11 +63,10 @@ package final class NFTables {
 
     private let context: OpaquePointer
     private let runCommand: RunFunction
-    private let output: GetBufferFunction
     private let errors: GetBufferFunction
     private let free: FreeFunction
 
-    package init() throws(NFTablesError) {
+    init() throws(NFTablesError) {
         guard let library = dlopen("libnftables.so.1", RTLD_NOW) else {
             throw .libraryMissing(String(cString: dlerror()))
         }
@@ -40,7 +76,6 @@ package final class NFTables {
         }
         let newContext = unsafeBitCast(try symbol("nft_ctx_new"), to: NewContextFunction.self)
         runCommand = unsafeBitCast(try symbol("nft_run_cmd_from_buffer"), to: RunFunction.self)
-        output = unsafeBitCast(try symbol("nft_ctx_get_output_buffer"), to: GetBufferFunction.self)
         errors = unsafeBitCast(try symbol("nft_ctx_get_error_buffer"), to: GetBufferFunction.self)
         free = unsafeBitCast(try symbol("nft_ctx_free"), to: FreeFunction.self)
         let bufferOutput = unsafeBitCast(try symbol("nft_ctx_buffer_output"), to: EnableBufferFunction.self)
@@ -52,23 +87,8 @@ package final class NFTables {
 
     deinit { free(context) }
 
-    /// Runs a script as one transaction and returns its output.
-    @discardableResult
-    package func run(_ script: String) throws(NFTablesError) -> String {
-        let status = runCommand(context, script)
-        let printed = output(context).map { String(cString: $0) } ?? ""
-        let errorOutput = errors(context).map { String(cString: $0) } ?? ""
-        guard status == 0 else { throw .refused(String(errorOutput.prefix(2000))) }
-        return printed
-    }
-
-    /// Removes tables; skips those that do not exist.
-    package func remove(_ tables: [String], _ families: [IPFamily]) throws {
-        let socket = try NetfilterSocket()
-        for family in families {
-            for table in tables where try socket.hasTable(table, family) {
-                try run("delete table \(family.keyword) \(table)\n")
-            }
-        }
+    func run(_ script: String) throws(NFTablesError) {
+        guard runCommand(context, script) != 0 else { return }
+        throw .refused(String((errors(context).map { String(cString: $0) } ?? "").prefix(2000)))
     }
 }

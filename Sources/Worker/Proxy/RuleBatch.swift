@@ -141,10 +141,17 @@ package struct RuleBatch {
         return id
     }
 
+    /// Appends a message for a table of any family. `body` appends all attributes, also the table's name.
+    package mutating func append(
+        _ type: nf_tables_msg_types, family: Int32, flags: Int32 = NLM_F_CREATE, _ body: (inout Self) -> Void
+    ) {
+        message(UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(type.rawValue), flags, family, resource: 0, body)
+    }
+
     // MARK: - Attributes
 
     /// Appends an attribute with a 32-bit number in network byte order.
-    mutating func number(_ type: UInt32, _ value: UInt32) {
+    package mutating func number(_ type: UInt32, _ value: UInt32) {
         attribute(type, (0..<4).map { UInt8(truncatingIfNeeded: value >> (24 - 8 * $0)) })
     }
 
@@ -153,14 +160,14 @@ package struct RuleBatch {
         attribute(type, (0..<8).map { UInt8(truncatingIfNeeded: value >> (56 - 8 * $0)) })
     }
 
-    mutating func text(_ type: UInt32, _ value: String) {
+    package mutating func text(_ type: UInt32, _ value: String) {
         let start = beginAttribute(type)
         bytes += value.utf8
         bytes.append(0)
         endAttribute(start)
     }
 
-    mutating func attribute(_ type: UInt32, _ value: [UInt8]) {
+    package mutating func attribute(_ type: UInt32, _ value: [UInt8]) {
         let start = beginAttribute(type)
         bytes += value
         endAttribute(start)
@@ -189,7 +196,7 @@ package struct RuleBatch {
     // MARK: - Messages
 
     private mutating func message(_ type: nf_tables_msg_types, flags: Int32 = 0, _ body: (inout Self) -> Void) {
-        message(UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(type.rawValue), flags, family.number, resource: 0, body)
+        append(type, family: family.number, flags: flags, body)
     }
 
     private mutating func appendBatchMarker(_ type: UInt16) {

@@ -26,8 +26,8 @@ struct TableContent: Equatable, Sendable {
     /// The elements of each named set or map that has any, as the sum of their hashes.
     var elements: [String: Int] = [:]
 
-    /// Reads until no transaction came in between or two readings agree, because a transaction in any table can make
-    /// the kernel skip or repeat entries of a list.
+    /// Reads until no transaction came in between or two readings agree, because the table is read as several lists,
+    /// which must describe one moment.
     static func read(_ table: TableID, _ reader: RuleReader, hasElements: Bool = true) throws(NetlinkError) -> Self {
         var last = TableContent()
         for count in 1...readingsMax {
@@ -44,12 +44,10 @@ struct TableContent: Equatable, Sendable {
     }
 
     static func identity(_ table: TableID, _ reader: RuleReader) throws(NetlinkError) -> Int? {
-        var identity: Int?
-        try reader.list(NFT_MSG_GETTABLE, table.family) { found in
+        try reader.list(NFT_MSG_GETTABLE, table.family.number, into: Int?.none) { identity, found in
             guard found.text(NFTA_TABLE_NAME.rawValue) == table.name else { return }
             identity = hash([found.value(NFTA_TABLE_HANDLE.rawValue), found.value(NFTA_TABLE_FLAGS.rawValue)])
         }
-        return identity
     }
 
     /// The rules of one chain, or of all.
@@ -60,38 +58,33 @@ struct TableContent: Equatable, Sendable {
     {
         var names = [NFTA_RULE_TABLE.rawValue: table.name]
         names[NFTA_RULE_CHAIN.rawValue] = chain
-        var hashers: [String: Hasher] = [:]
-        try reader.list(NFT_MSG_GETRULE, table.family, names: names) { rule in
-            let expressions = hash([rule.value(NFTA_RULE_EXPRESSIONS.rawValue)])
-            hashers[rule.text(NFTA_RULE_CHAIN.rawValue), default: Hasher()].combine(expressions)
+        return try reader.list(NFT_MSG_GETRULE, table.family.number, names: names, into: [String: Int]()) { all, rule in
+            let chain = rule.text(NFTA_RULE_CHAIN.rawValue)
+            all[chain] = hash([rule.value(NFTA_RULE_EXPRESSIONS.rawValue)], after: all[chain])
         }
-        return hashers.mapValues { $0.finalize() }
     }
 
     private static func hooks(_ table: TableID, _ reader: RuleReader) throws(NetlinkError) -> [String: Int] {
-        var hooks: [String: Int] = [:]
-        try reader.list(NFT_MSG_GETCHAIN, table.family) { chain in
+        try reader.list(NFT_MSG_GETCHAIN, table.family.number, into: [String: Int]()) { hooks, chain in
             let hook = chain.value(NFTA_CHAIN_HOOK.rawValue)
             guard !hook.isEmpty, chain.text(NFTA_CHAIN_TABLE.rawValue) == table.name else { return }
             hooks[chain.text(NFTA_CHAIN_NAME.rawValue)] = hash([hook, chain.value(NFTA_CHAIN_POLICY.rawValue)])
         }
-        return hooks
     }
 
     private static func elements(_ table: TableID, _ reader: RuleReader) throws(NetlinkError) -> [String: Int] {
-        var sets: [String] = []
-        try reader.list(NFT_MSG_GETSET, table.family, names: [NFTA_SET_TABLE.rawValue: table.name]) { set in
+        let (family, ofTable) = (table.family.number, [NFTA_SET_TABLE.rawValue: table.name])
+        let sets = try reader.list(NFT_MSG_GETSET, family, names: ofTable, into: [String]()) { sets, set in
             // No program can change an anonymous set without its rule.
-            let flags = set.value(NFTA_SET_FLAGS.rawValue).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
+            let flags = set.number(NFTA_SET_FLAGS.rawValue)
             guard flags & (NFT_SET_ANONYMOUS.rawValue | NFT_SET_TIMEOUT.rawValue) == 0 else { return }
             sets.append(set.text(NFTA_SET_NAME.rawValue))
         }
         var sums: [String: Int] = [:]
         for set in sets {
-            // The kernel repeats elements while it resizes a set.
-            var hashes: Set<Int> = []
             let names = [NFTA_SET_ELEM_LIST_TABLE.rawValue: table.name, NFTA_SET_ELEM_LIST_SET.rawValue: set]
-            try reader.list(NFT_MSG_GETSETELEM, table.family, names: names) { reply in
+            // The kernel repeats elements while it resizes a set.
+            let hashes = try reader.list(NFT_MSG_GETSETELEM, family, names: names, into: Set<Int>()) { hashes, reply in
                 reply.value(NFTA_SET_ELEM_LIST_ELEMENTS.rawValue).forEachAttribute { _, element in
                     hashes.insert(hash(element: element))
                 }
@@ -119,8 +112,9 @@ struct TableContent: Equatable, Sendable {
         return hash(element: batch.bytes[start...].value(NFTA_LIST_ELEM.rawValue))
     }
 
-    private static func hash(_ parts: [ArraySlice<UInt8>]) -> Int {
+    private static func hash(_ parts: [ArraySlice<UInt8>], after earlier: Int? = nil) -> Int {
         var hasher = Hasher()
+        hasher.combine(earlier)
         for part in parts {
             hasher.combine(part.count)
             part.withUnsafeBytes { hasher.combine(bytes: $0) }
@@ -131,7 +125,7 @@ struct TableContent: Equatable, Sendable {
 
 /// A sequence of netlink attributes.
 extension ArraySlice<UInt8> {
-    fileprivate func forEachAttribute(_ body: (_ type: UInt32, _ value: ArraySlice<UInt8>) -> Void) {
+    func forEachAttribute(_ body: (_ type: UInt32, _ value: ArraySlice<UInt8>) -> Void) {
         var at = startIndex
         while at + 4 <= endIndex {
             let length = Int(self[at]) | Int(self[at + 1]) << 8
@@ -143,11 +137,14 @@ extension ArraySlice<UInt8> {
     }
 
     /// The value of an attribute; empty if there is none of this type.
-    fileprivate func value(_ type: UInt32) -> ArraySlice<UInt8> {
+    func value(_ type: UInt32) -> ArraySlice<UInt8> {
         var found: ArraySlice<UInt8> = []
         forEachAttribute { if $0 == type { found = $1 } }
         return found
     }
 
-    fileprivate func text(_ type: UInt32) -> String { String(decoding: value(type).prefix { $0 != 0 }, as: UTF8.self) }
+    func text(_ type: UInt32) -> String { String(decoding: value(type).prefix { $0 != 0 }, as: UTF8.self) }
+
+    /// The value of an attribute in network byte order; 0 if there is none of this type.
+    func number(_ type: UInt32) -> UInt32 { value(type).reduce(0) { $0 << 8 | UInt32($1) } }
 }

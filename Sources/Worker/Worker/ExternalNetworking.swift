@@ -36,7 +36,9 @@ package struct ExternalNetworking: Sendable {
         }
         if !configuration.enforcesPolicies { tables.append(PolicyScript.table) }
         if !configuration.proxiesServices { tables.append(ServiceTable.name) }
-        if !tables.isEmpty { try NFTables().remove(tables, configuration.network.families) }
+        guard !tables.isEmpty else { return }
+        let families = configuration.network.families.map(\.number)
+        try NFTables().remove { tables.contains($0.name) && families.contains($0.family) }
     }
 
     /// The reason why the node cannot run pods yet, or nil once the directory contains a CNI configuration file.

@@ -129,16 +129,16 @@ struct MachineControl: HTTPService {
         guard let device = try LocalAddresses.device(with: address) else {
             throw CommandFailure("no device has the address \(address)")
         }
-        let removal: String = "table netdev tern-drill\ndelete table netdev tern-drill\n"
+        let removal: String = "table netdev tern-drill {}\ndelete table netdev tern-drill\n"
         try NFTables().run(
             removal + """
                 table netdev tern-drill {
-                  set cut { type iface_index; flags timeout; elements = { "\(device)" timeout \(seconds)s }; }
-                  chain arriving { type filter hook ingress device "\(device)" priority 0; meta iif @cut drop; }
-                  chain leaving { type filter hook egress device "\(device)" priority 0; meta oif @cut drop; }
+                  set cut { type ifname; flags timeout; elements = { "\(device)" timeout \(seconds)s }; }
+                  chain arriving { type filter hook ingress device "\(device)" priority 0; meta iifname @cut drop; }
+                  chain leaving { type filter hook egress device "\(device)" priority 0; meta oifname @cut drop; }
                 }
 
-                """)
+                """, device: device)
         MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: .seconds(Int64(seconds))) {
             do { try NFTables().run(removal) } catch { logger.warning("the drill's idle table stays: \(error)") }
         }

@@ -14,16 +14,15 @@ extension Links {
         header.ndm_family = UInt8(family)
         request.append(structure: header)
         let size = MemoryLayout<ndmsg>.size
-        var entries: [PermanentEntry] = []
-        try socket.dump(request, "list neighbours") { reply in
-            guard reply.payload.count >= size else { return }
+        return try socket.dump(request, "list neighbours").compactMap { reply -> PermanentEntry? in
+            guard reply.payload.count >= size else { return nil }
             let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ndmsg.self) }
-            guard message.ndm_ifindex == Int32(index), message.ndm_state & UInt16(NUD_PERMANENT) != 0 else { return }
+            let isPermanent = message.ndm_state & UInt16(NUD_PERMANENT) != 0
+            guard message.ndm_ifindex == Int32(index), isPermanent else { return nil }
             let attributes = reply.attributes(after: size)
-            guard let address = attributes[UInt16(NDA_DST)].flatMap({ IPAddress(bytes: $0) }) else { return }
+            guard let address = attributes[UInt16(NDA_DST)].flatMap({ IPAddress(bytes: $0) }) else { return nil }
             let vni = attributes[UInt16(NDA_VNI)].map { Self.parseUInt32($0) }
-            entries.append((address, attributes[UInt16(NDA_LLADDR)] ?? [], vni))
+            return (address, attributes[UInt16(NDA_LLADDR)] ?? [], vni)
         }
-        return entries
     }
 }

@@ -1,6 +1,6 @@
 // A minimal rtnetlink client: builds requests (links, addresses, neighbours, forwarding entries, routes), sends them
-// and parses the replies. The socket is synchronous and belongs to its caller. Reply lengths are checked, and an error
-// code is thrown.
+// and parses the replies. The socket is synchronous and belongs to its caller. Reply lengths are checked, an error
+// code is thrown, and a list that changed while the kernel sent it is read again.
 import CLinux
 import Glibc
 
@@ -56,7 +56,7 @@ struct NetlinkRequest {
 }
 
 /// One received message.
-struct NetlinkReply {
+package struct NetlinkReply: Equatable {
     var type: UInt16
     var payload: [UInt8]
 
@@ -77,6 +77,9 @@ struct NetlinkReply {
 }
 
 final class NetlinkSocket {
+    /// A list that changes during so many readings in a row fails with `EINTR`.
+    private static let readingsMax = 10
+
     private let descriptor: Int32
     private var sequence: UInt32 = 0
 
@@ -93,66 +96,50 @@ final class NetlinkSocket {
     /// Sends a request and waits for its acknowledgement. Error codes in `ignoring` count as success. `operation`
     /// describes the request in error messages.
     func execute(_ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = []) throws(NetlinkError) {
-        try exchange(request, operation, ignoring: ignoring) { _ in }
+        _ = try exchange(request, operation, ignoring: ignoring) { _ in }
     }
 
     /// Sends a query, for one object or for all (`NLM_F_DUMP`), and returns the replies.
-    func dump(_ request: NetlinkRequest, _ operation: String) throws(NetlinkError) -> [NetlinkReply] {
-        var replies: [NetlinkReply] = []
-        try dump(request, operation) { replies.append($0) }
-        return replies
+    func dump(
+        _ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = []
+    ) throws(NetlinkError) -> [NetlinkReply] {
+        try dump(request, operation, ignoring: ignoring, into: []) { $0.append($1) }
     }
 
-    /// Sends a dump request and calls `onReply` for every reply as it arrives, so that a long dump is never held in
-    /// memory.
-    func dump(
-        _ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = [], _ onReply: (NetlinkReply) -> Void
-    ) throws(NetlinkError) {
-        try exchange(request, operation, ignoring: ignoring, onReply)
+    /// Sends a query and adds each reply to `initial` as it arrives, so that a long dump is never held in memory.
+    ///
+    /// An interrupted dump may skip or repeat entries, so it starts again from `initial`. Two equal results count too,
+    /// because a transaction in any nftables table interrupts the dumps of all.
+    func dump<Value: Equatable>(
+        _ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = [], into initial: Value,
+        _ add: (inout Value, NetlinkReply) -> Void
+    ) throws(NetlinkError) -> Value {
+        var last: Value?
+        for _ in 0..<Self.readingsMax {
+            var value = initial
+            let answer = try exchange(request, operation, ignoring: ignoring) { add(&value, $0) }
+            if !answer.isInterrupted || value == last { return value }
+            last = value
+        }
+        throw NetlinkError(request: "\(operation), which changed \(Self.readingsMax) times meanwhile", errno: EINTR)
     }
 
     private func exchange(
         _ request: NetlinkRequest, _ operation: String, ignoring: [Int32], _ onReply: (NetlinkReply) -> Void
-    ) throws(NetlinkError) {
+    ) throws(NetlinkError) -> NetlinkAnswer {
         sequence &+= 1
         let bytes = request.message(sequence: sequence)
         guard send(descriptor, bytes, bytes.count, 0) == bytes.count else {
             throw NetlinkError(request: operation, errno: errno)
         }
+        var answer = NetlinkAnswer(to: operation, sequence: sequence, ignoring: ignoring)
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
-        while true {
+        while !answer.isComplete {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else { throw NetlinkError(request: operation, errno: count == 0 ? EIO : errno) }
-            if try consume(Array(buffer[..<count]), operation, ignoring, onReply) { return }
+            try answer.consume(Array(buffer[..<count]), onReply)
         }
-    }
-
-    /// Handles the received messages. Returns true once the answer is complete.
-    private func consume(
-        _ bytes: [UInt8], _ operation: String, _ ignoring: [Int32], _ onReply: (NetlinkReply) -> Void
-    ) throws(NetlinkError) -> Bool {
-        var at = 0
-        let headerBytes = MemoryLayout<nlmsghdr>.size
-        while at + headerBytes <= bytes.count {
-            let header = bytes[at...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
-            let length = Int(header.nlmsg_len)
-            guard length >= headerBytes, at + length <= bytes.count else {
-                throw NetlinkError(request: operation, errno: EBADMSG)
-            }
-            let payload = Array(bytes[at + headerBytes..<at + length])
-            at += (length + 3) & ~3  // Aligned to 4 bytes.
-            guard header.nlmsg_seq == sequence else { continue }
-            if header.nlmsg_type == UInt16(NLMSG_DONE) { return true }
-            // An acknowledgement is an error message with the code 0. Other codes are negated errno values.
-            if header.nlmsg_type == UInt16(NLMSG_ERROR) {
-                guard payload.count >= 4 else { throw NetlinkError(request: operation, errno: EBADMSG) }
-                let code = -payload.withUnsafeBytes { $0.loadUnaligned(as: Int32.self) }
-                guard code == 0 || ignoring.contains(code) else { throw NetlinkError(request: operation, errno: code) }
-                return true
-            }
-            onReply(NetlinkReply(type: header.nlmsg_type, payload: payload))
-        }
-        return false
+        return answer
     }
 }

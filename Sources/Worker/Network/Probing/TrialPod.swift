@@ -15,8 +15,6 @@ package final class TrialPod {
     private static let backlogMax: Int32 = 1024
     /// udev replaces a MAC that the kernel has chosen, which the trial pod may have learned by then.
     private static let mac: [UInt8] = [0x02, 0x74, 0x72, 0x69, 0x61, 0x6c]
-    /// `CLONE_NEWNET` of `sched.h`.
-    private static let newNetwork: Int32 = 0x4000_0000
 
     /// The node's pod CIDRs.
     package let ranges: [CIDR]
@@ -93,13 +91,10 @@ package final class TrialPod {
     }
 
     private func makeNamespace() throws(NetlinkError) {
-        // Swift's Glibc hides `unshare`.
-        typealias Unshare = @convention(c) (Int32) -> Int32
-        guard let symbol = dlsym(nil, "unshare") else { throw NetlinkError(request: "find unshare", errno: ENOSYS) }
         let path = "/proc/thread-self/ns/net"
         nodeSpace = open(path, O_RDONLY | O_CLOEXEC)
         // Entering its own namespace shows that the thread will be allowed to return.
-        guard nodeSpace >= 0, Self.enter(nodeSpace), unsafeBitCast(symbol, to: Unshare.self)(Self.newNetwork) == 0
+        guard nodeSpace >= 0, Self.enter(nodeSpace), EmptyNetwork.unshare()
         else { throw NetlinkError(request: "create a network namespace", errno: errno) }
         defer { leave() }
         podSpace = open(path, O_RDONLY | O_CLOEXEC)

@@ -56,10 +56,9 @@ struct FirewallProbe {
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in
             try enableForwarding()
-            let tables = try NFTables()
-            try tables.run(script)
+            try NFTables().run(script)
             let drops = Result { try sendProbes(link, baseChains, hasLegacyRules) }
-            try tables.run("delete table \(family.keyword) \(Self.table)")
+            try TableImage.write([TableImage(absent: KernelTable(family: family.number, Self.table))])
             return try drops.get()
         }
         try ProbeLink.remove()

@@ -117,11 +117,7 @@ package struct WorkerTeardown {
 
     private func removeAddresses() throws { try LocalAddresses.remove(ownAddresses) }
 
-    private func removeTables() throws {
-        let tables = try NFTables()
-        let own = Self.ownTables(try tables.run("list tables"))
-        if !own.isEmpty { try tables.run(own.map { "delete \($0)\n" }.joined()) }
-    }
+    private func removeTables() throws { try NFTables().remove { $0.name.hasPrefix("tern-") } }
 
     private func removeConfiguration() throws {
         try CNIConfigurationFile(logger: Logger(label: "tern.worker")).remove()
