@@ -7,14 +7,17 @@ import TestSupport
 import Testing
 
 @Suite struct ReleasedDataTests {
+    private static let installed = "\(Released.folder)/../5c295531"
+
     /// Opens a copy of the directory; `state` has all entries applied that follow it in the log.
     private func withDirectory(
-        _ name: String, _ body: (_ disk: ReplicaDisk, _ state: StateMachine) throws -> Void
+        _ name: String, in folder: String = Released.folder, below subfolder: String = ".",
+        _ body: (_ disk: ReplicaDisk, _ state: StateMachine) throws -> Void
     ) throws {
         let path = temporaryDirectory()
         defer { removeTree(path) }
-        #expect(Shell.run("tar -C \(path) -xzf \(Released.folder)/\(name).tar.gz") == "")
-        let disk = try ReplicaDisk(path: path, initial: .empty)
+        #expect(Shell.run("tar -C \(path) -xzf \(folder)/\(name).tar.gz") == "")
+        let disk = try ReplicaDisk(path: "\(path)/\(subfolder)", initial: .empty)
         #expect(disk.stateDamage == nil && !disk.isNew && !disk.isStateRebuilt && disk.restored.lostThroughIndex == nil)
         var state = disk.machine
         for entry in disk.restored.entries where entry.index > state.appliedIndex { _ = state.apply(entry) }
@@ -82,5 +85,33 @@ import Testing
             #expect(object("core/secrets/default/password").contains("c3dvcmRmaXNo"))
             #expect(object("apps/deployments/default/web").contains("tern.local/web:1"))
         }
+    }
+
+    @Test func `the store of an installed master has its objects, flags, offsite settings and history`() throws {
+        try withDirectory("master", in: Self.installed, below: "store") { _, state in
+            func text(_ key: String) -> String {
+                String(decoding: state.view.get(Key(key))?.value ?? [], as: UTF8.self)
+            }
+            #expect(text("/registry/core/configmaps/default/settings").contains("\"colour\":\"green\""))
+            #expect(text("/registry/core/configmaps/default/last").contains("\"after\":\"backup\""))
+            #expect(state.view.get(Key("/registry/core/secrets/default/password"))?.isEncrypted == true)
+            #expect(text("/tern/config/settings").hasPrefix("{\"data\":"))
+            #expect(text("/tern/offsite/settings").contains("\"rclone\":\"tern:sealed:"))
+            #expect(state.view.count(.prefix(Key("/tern/history/"))) > 0)
+            #expect(state.clusterVersion == EntryFormat.encryptedValues && state.sortedMembers.map(\.name) == ["m1"])
+        }
+    }
+
+    @Test(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"))
+    func `the backup of an installed master can be restored, with its Secrets and flags`() {
+        let path = temporaryDirectory()
+        defer { removeTree(path) }
+        let places = "--data-dir \(path)/data --config-dir \(path)/etc"
+        let said = Shell.run("\(TernProgram.command) restore \(Self.installed)/backup.tar.gz --rehearse \(places)")
+        // The command decrypts each object and the stored flags, and names what it cannot read.
+        let lines = said.split(separator: "\n")
+        #expect(lines.first?.hasPrefix("revision  279 ") == true && lines.contains("objects   2 secrets"), "\(said)")
+        #expect(lines.last?.hasPrefix("The backup can be restored.") == true, "\(said)")
+        #expect(lines.count { !$0.hasPrefix("objects ") } == 3, "\(said)")
     }
 }
