@@ -7,7 +7,7 @@ package struct Entry: Hashable, Sendable {
         case normal
         /// An encoded `Configuration`, in force from the moment it is appended.
         case configuration
-        /// The first entry of a new leader; applying it has no effect.
+        /// The first entry of a new leader, with the `Lineage` of its log. Applying it has no effect.
         case empty
         /// A command without its bytes, as stored by a witness (a member that votes but keeps no data). No other peer
         /// may receive one.

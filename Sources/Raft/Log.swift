@@ -5,6 +5,8 @@
 struct Log: Sendable {
     /// The last compacted entry.
     private(set) var base: EntryID
+    /// The lineage up to `base`.
+    private(set) var baseLineage: Lineage
     private var entries: [Entry]
     /// The index up to which the log survives a crash.
     private(set) var durable: LogIndex
@@ -13,8 +15,9 @@ struct Log: Sendable {
     /// The sum of `Entry.cost` over all entries.
     private(set) var bytes: Int
 
-    init(base: EntryID, entries: [Entry]) {
+    init(base: EntryID, entries: [Entry], lineage: Lineage) {
         self.base = base
+        baseLineage = lineage.ending(with: base)
         self.entries = entries
         durable = entries.last?.index ?? base.index
         handedToStorage = durable
@@ -23,6 +26,9 @@ struct Log: Sendable {
 
     var last: EntryID { entries.last.map { EntryID(index: $0.index, term: $0.term) } ?? base }
     var hasUnsaved: Bool { handedToStorage < last.index }
+
+    /// The lineage of the whole log. It visits every entry.
+    var lineage: Lineage { entries.reduce(into: baseLineage) { $0.extend(by: $1) } }
 
     /// The term of the entry at an index; nil outside `base...last`.
     func term(at index: LogIndex) -> Term? {
@@ -90,20 +96,24 @@ extension Log {
     mutating func compact(to index: LogIndex) {
         guard let term = term(at: index), index > base.index else { return }
         let count = Int(index.distance(after: base.index))
-        for entry in entries[..<count] { bytes -= entry.cost }
+        for entry in entries[..<count] {
+            bytes -= entry.cost
+            baseLineage.extend(by: entry)
+        }
         entries.removeFirst(count)
         base = EntryID(index: index, term: term)
     }
 
     /// Empties the log, so that it continues after a snapshot. The snapshot need not be durable yet.
-    mutating func reset(to snapshot: EntryID) {
-        self = Log(base: snapshot, entries: [])
+    mutating func reset(to snapshot: EntryID, lineage: Lineage) {
+        self = Log(base: snapshot, entries: [], lineage: lineage)
     }
 
     /// Drops the entries up to `id`, which is in this log, because a received snapshot covers them. They need no saving
-    /// any more.
-    mutating func rebase(to id: EntryID) {
+    /// any more. `lineage` is the sender's, whose history the state has from now on.
+    mutating func rebase(to id: EntryID, lineage: Lineage) {
         compact(to: id.index)
+        baseLineage = lineage.ending(with: id)
         handedToStorage = max(handedToStorage, id.index)
         durable = max(durable, id.index)
     }

@@ -20,7 +20,8 @@ extension RaftCore {
     }
 
     /// Whether a candidate whose log ends with `last` is at least as up to date as this peer (Raft §5.4.1).
-    private func isUpToDate(_ last: EntryID) -> Bool {
+    private func isUpToDate(_ candidate: PeerID, last: EntryID) -> Bool {
+        guard !isOfOtherHistory(candidate, last: last) else { return false }
         let own = log.last
         return last.term > own.term || (last.term == own.term && last.index >= own.index)
     }
@@ -39,7 +40,7 @@ extension RaftCore {
     private mutating func handlePreVote(_ message: Message, last: EntryID) {
         guard !hasLostItsLog, leaseAllowsVoting(), !isSavingVote else { return }
         let canVote = message.term > term || vote == message.from || (vote == nil && leader == nil)
-        if canVote && isUpToDate(last) {
+        if canVote && isUpToDate(message.from, last: last) {
             outbox.append(Message(from: id, to: message.from, term: message.term, .preVoteResponse(granted: true)))
             if case .preCandidate = role, defers(to: message.from, last: last) {
                 becomeFollower(term: term, leader: nil, keepsTimer: true)
@@ -69,7 +70,9 @@ extension RaftCore {
     private mutating func handleVote(_ message: Message, last: EntryID) {
         guard !hasLostItsLog else { return }
         let canVote = vote == message.from || (vote == nil && leader == nil)
-        guard canVote && isUpToDate(last) else { return send(to: message.from, .voteResponse(granted: false)) }
+        guard canVote && isUpToDate(message.from, last: last) else {
+            return send(to: message.from, .voteResponse(granted: false))
+        }
         if vote != message.from { isHardStateDirty = true }
         vote = message.from
         electionElapsed = 0
@@ -241,9 +244,11 @@ extension RaftCore {
             return progress
         }
         let uncommittedBytes = log.cost(after: commitIndex, through: log.last.index)
-        role = .leader(LeaderState(termStart: next, progress: progress, uncommittedBytes: uncommittedBytes))
+        let opening = makeOpening()
+        role = .leader(
+            LeaderState(opening: opening, previous: log.last, progress: progress, uncommittedBytes: uncommittedBytes))
         updateWitnessEngagement()
-        appendAsLeader(Entry(term: term, index: next, kind: .empty))
+        appendAsLeader(opening)
     }
 
     mutating func resetElectionTimer() {

@@ -93,7 +93,12 @@ extension RaftCore {
 
     /// Rejects an append. The response includes a hint: the last entry of this log that may still match the leader's.
     private mutating func reject(_ previous: EntryID, to leader: PeerID) {
-        let hint = lastPossibleMatch(notAfter: min(previous.index, log.last.index), term: previous.term)
+        var hint = lastPossibleMatch(notAfter: min(previous.index, log.last.index), term: previous.term)
+        // A new leader is made to send that entry too, so that its bytes are compared. A lineage does not show that
+        // one leadership went on in two ways, and leaders of earlier releases send none.
+        if previous.term < term, hint.index > log.base.index, !settings.isWitness {
+            hint = lastPossibleMatch(notAfter: hint.index.previous, term: previous.term)
+        }
         send(to: leader, .appendResponse(.init(index: previous.index, rejection: hint, hasLostItsLog: hasLostItsLog)))
     }
 
@@ -113,7 +118,7 @@ extension RaftCore {
             raiseCommit(to: metadata.index)
             return acknowledge(metadata.index, to: leader)
         }
-        log.reset(to: metadata.id)
+        log.reset(to: metadata.id, lineage: leaderLineage.leads(to: metadata.id) ? leaderLineage : log.lineage)
         // The running saves wrote the discarded log, so they make no entry of the new one durable.
         for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]

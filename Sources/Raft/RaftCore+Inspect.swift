@@ -67,7 +67,7 @@ extension RaftCore {
 
     /// A description of the first local invariant that is broken; nil if all hold.
     package var brokenInvariant: String? {
-        if let fault { return fault }
+        if let broken = fault ?? forkDescription { return broken }
         let order: [(name: String, index: LogIndex)] = [
             ("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)
         ]

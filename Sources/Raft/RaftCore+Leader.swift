@@ -171,7 +171,10 @@ extension RaftCore {
             guard progress.next <= limit, !inflights.isFull(settings) else { return false }
         case .probe: break
         }
-        guard let term = log.term(at: progress.next.previous) else { return sendSnapshot(at: position) }
+        guard let term = log.term(at: progress.next.previous) else {
+            let isFirstProbe = progress.next == leaderState.termStart && !progress.isReplicating
+            return isFirstProbe ? sendOpening(at: position) : sendSnapshot(at: position)
+        }
         var entries = log.slice(
             from: progress.next, through: limit, countMax: settings.appendEntriesMax, bytesMax: settings.appendBytesMax)
         if progress.isWitness { entries = entries.map(\.stripped) }
@@ -195,6 +198,18 @@ extension RaftCore {
         case .probe: leaderState.progress[position].state = .probe(isSent: true)
         case .snapshot: break
         }
+    }
+
+    /// Probes with this leader's first entry, although that is compacted. So a follower compares the lineage in it
+    /// before a snapshot replaces its state.
+    private mutating func sendOpening(at position: Int) -> Bool {
+        leaderState.progress[position].state = .probe(isSent: true)
+        send(to: leaderState.progress[position].id, openingAppend)
+        return true
+    }
+
+    private var openingAppend: Message.Body {
+        .append(.init(previous: leaderState.previous, entries: [leaderState.opening], commit: commitIndex))
     }
 
     /// Asks the shell to stream a snapshot, once the follower is known to be reachable. A removed peer gets none.
@@ -223,6 +238,15 @@ extension RaftCore {
 }
 
 extension RaftCore {
+    /// Reports a new connection to a peer, which may run on another disk than before. A leader repeats its first entry,
+    /// so that the peer compares the lineage in it before it takes or confirms anything else.
+    package mutating func connected(to peer: PeerID) {
+        guard isLeader, let position = leaderState.position(of: peer), !leaderState.progress[position].isWitness else {
+            return
+        }
+        send(to: peer, openingAppend)
+    }
+
     /// Reports that the transport dropped messages to this peer. The leader goes back to probing it.
     package mutating func peerUnreachable(_ peer: PeerID) {
         guard isLeader, let position = leaderState.position(of: peer), leaderState.progress[position].isReplicating

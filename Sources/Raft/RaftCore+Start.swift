@@ -35,7 +35,7 @@ extension RaftCore {
         guard !isLeader else {
             return fault = "this peer leads without entry \(metadata.index), which its own state has applied"
         }
-        log.reset(to: metadata.id)
+        log.reset(to: metadata.id, lineage: log.lineage)
         // The running saves wrote the discarded log, so they make no entry of the new one durable.
         for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]

@@ -15,8 +15,8 @@ extension RaftCore {
         guard !message.isLeaderMessage || leader == message.from || !hasRecentLeader else { return }
         let before = self
         stepUnchecked(message)
-        // `fault` stops this peer for good, so a message from a non-member must not set it: roll back.
-        if fault != nil { self = before }
+        // A message from a non-member must neither stop this peer nor make it refuse votes: roll back.
+        if fault != nil || fork != before.fork { self = before }
     }
 
     /// True if this peer's log does not list `peer` as a member. It may still be a member, even the leader, if the
@@ -33,7 +33,7 @@ extension RaftCore {
         } else if message.term < term {
             return answerOldTerm(message)
         }
-        if stopIfForked(by: message) { return }
+        if disputes(message) { return }
         switch message.body {
         case .preVote, .vote, .preVoteResponse, .voteResponse, .timeoutNow: stepElection(message)
         case .append, .heartbeat, .commit, .installSnapshot: stepFollower(message)

@@ -60,7 +60,7 @@ extension RaftCore {
         else { return false }
         // The sender had applied these entries, so they are committed, even if this peer has not heard so yet.
         raiseCommit(to: metadata.index)
-        log.rebase(to: metadata.id)
+        log.rebase(to: metadata.id, lineage: leaderLineage)
         configurations =
             [(metadata.index, metadata.configuration)] + configurations.filter { $0.index > metadata.index }
         installingSnapshot = metadata

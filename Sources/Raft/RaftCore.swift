@@ -16,8 +16,12 @@ package struct RaftCore: Sendable {
     package internal(set) var snapshot: SnapshotMetadata
     /// Set when another peer's message breaks an invariant: the shell logs it and exits; the core does nothing more.
     package internal(set) var fault: String?
-    /// Set together with `fault` if the leader has another history. The shell must then keep this peer from starting.
+    /// The last leader that this peer has disputed, because it has another history.
     package internal(set) var fork: Fork?
+    /// Set together with `fault` if that leader has a quorum. The shell must then keep this peer from starting.
+    package internal(set) var isForked = false
+    /// The lineage in the first entry of the last leader that fitted this log. A snapshot's log begins with it.
+    var leaderLineage = Lineage()
 
     var role = Role.follower(FollowerState())
     var log: Log
@@ -97,7 +101,7 @@ package struct RaftCore: Sendable {
         let latestStoredTerm = max(restored.snapshot.term, restored.entries.last?.term ?? .zero)
         currentTerm = max(restored.hardState.term, latestStoredTerm)
         vote = restored.hardState.term < latestStoredTerm ? nil : restored.hardState.vote
-        log = Log(base: restored.base, entries: restored.entries)
+        log = Log(base: restored.base, entries: restored.entries, lineage: restored.lineage)
         snapshot = restored.snapshot
         precondition(
             log.term(at: snapshot.index) == snapshot.term,
@@ -157,6 +161,8 @@ extension RaftCore {
     package var logBytes: Int { log.bytes }
     /// The index up to which the log has been dropped.
     package var compactIndex: LogIndex { log.base.index }
+    /// The lineage of the dropped entries, which the shell keeps for `Restored.lineage`.
+    package var compactedLineage: Lineage { log.baseLineage }
     package var durableIndex: LogIndex { log.durable }
 
     package var isLeader: Bool {

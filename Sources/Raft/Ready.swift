@@ -93,6 +93,8 @@ package struct Restored: Hashable, Sendable {
     /// neither votes nor campaigns until it has committed a recovery index from its leader. False for the first
     /// members of a new cluster, which could not elect a leader otherwise.
     package var mayHaveLostItsDisk: Bool
+    /// Any earlier value of `RaftCore.compactedLineage`. It is ignored if it does not lead to `base`.
+    package var lineage = Lineage()
 
     package init(
         hardState: HardState, snapshot: SnapshotMetadata, base: EntryID, entries: [Entry],

@@ -27,8 +27,9 @@ struct Ballot: Sendable {
 }
 
 struct LeaderState: Sendable {
-    /// The first entry of this leader.
-    let termStart: LogIndex
+    /// The first entry of this leader, and the entry before it. Both may be compacted in the log.
+    let opening: Entry
+    let previous: EntryID
     /// The replication state of all other members and of the peers in `leaving`, ordered by ID.
     var progress: [Progress]
     var leaving: [LeavingPeer] = []
@@ -50,6 +51,8 @@ struct LeaderState: Sendable {
     /// Whether this leader has asked a peer to campaign. That campaign may begin at any time, and the followers vote in
     /// it despite their lease promises (see `RaftCore+Lease.swift`).
     var hasAskedToCampaign = false
+
+    var termStart: LogIndex { opening.index }
 
     /// Whether the latest round is unconfirmed, and some followers have not been asked.
     var hasRoundToWiden: Bool { reads.confirmed < reads.round && progress.contains { $0.isLeftOutOfRound } }

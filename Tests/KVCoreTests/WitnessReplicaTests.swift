@@ -18,7 +18,10 @@ private func lab(_ limits: ReplicaLimits = ReplicaLimits()) -> ReplicaLab {
     let raft = lab.cores[witness].raft
     #expect(lab.cores[witness].state.appliedIndex == lab.cores[leader].state.appliedIndex)
     #expect(lab.cores[witness].numbers.keyCount == 0 && lab.cores[leader].numbers.keyCount == 50)
-    raft.forEachEntry(after: .zero) { #expect($0.kind != .normal && ($0.kind == .configuration || $0.data.isEmpty)) }
+    raft.forEachEntry(after: .zero) { entry in
+        let isLineage = entry.kind == .empty && Lineage(decoding: entry.data) != nil
+        #expect(entry.kind != .normal && (entry.kind == .configuration || isLineage || entry.data.isEmpty))
+    }
 }
 
 @Test func `with the witness, either of the other members goes on alone, and no write is lost`() {

@@ -97,4 +97,21 @@ private func execute(_ sql: String, _ file: String) throws {
         #expect(again.view().get(Key("k7"))?.value == Array("v7".utf8))
         await cluster.end()
     }
+
+    @Test func `a member keeps the first and the latest state that differed`() async throws {
+        let cluster = Cluster(3, isSteady: true)
+        try await cluster.startAll()
+        let leader = try await cluster.leader(), wrong = try #require(cluster[PeerID(3)])
+        for value in ["first", "second", "third"] {
+            _ = try await leader.propose(put("a", value))
+            try await wrong.barrier()
+            await wrong.distrustState()
+            try await eventually("it has another state") { !wrong.status.isQuarantined }
+        }
+        for (folder, value) in [("diverged", "first"), ("diverged-2", "third")] {
+            let kept = try StoppedStore("\(cluster.directory)/m3/\(folder)")
+            #expect(kept.machine.view.get(Key("a"))?.value == Array(value.utf8) && kept.identity?.member == PeerID(3))
+        }
+        await cluster.end()
+    }
 }

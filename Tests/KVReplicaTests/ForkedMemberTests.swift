@@ -1,6 +1,7 @@
 // Two of three members start from old copies of their directories, and the third one returns.
 import Glibc
 import KVCore
+import KVDisk
 import KVReplica
 import Raft
 import Synchronization
@@ -47,6 +48,49 @@ import Testing
         await #expect { try await cluster.start(third) } throws: { "\($0)".contains("tern member recover") }
         let kept = try StoppedStore("\(cluster.directory)/m3").machine.view.get(Key("a"))?.value
         #expect(kept == Array("forgotten".utf8))
+        await cluster.end()
+    }
+
+    @Test func `a member keeps its writes when the leader's log begins after them, also after a restart`() async throws
+    {
+        let ends = Mutex<[PeerID: String]>([:])
+        let cluster = Cluster(3) { configuration in
+            let id = configuration.id
+            configuration.fatal = { reason in ends.withLock { $0[id] = reason } }
+            configuration.checkpointMilliseconds = 4
+            configuration.logTailEntries = 1
+        }
+        let all = cluster.addresses.map(\.id), back = Array(all.prefix(2)), third = all[2]
+        func run(_ members: [PeerID], writing value: String, count: Int) async throws {
+            for id in members { try await cluster.start(id) }
+            let writer = try #require(cluster[members[0]])
+            for _ in 0..<count { _ = try await writer.propose(put("a", value)) }
+            for replica in cluster.replicas { try await replica.barrier() }
+        }
+        func stopAll() async { for id in all { await cluster.stop(id) } }
+        try await run(all, writing: "copied", count: 1)
+        await stopAll()
+        #expect(Shell.run("cd \(cluster.directory) && mkdir old && cp -a m1 m2 old") == "")
+        try await run(all, writing: "forgotten", count: 3)
+        await stopAll()
+        #expect(Shell.run("cd \(cluster.directory) && rm -r m1 m2 && mv old/m1 old/m2 . && mkdir m3.forked") == "")
+        let forgotten = try StoppedStore("\(cluster.directory)/m3").machine.appliedIndex
+        try await run(back, writing: "new", count: Int(forgotten.rawValue) + 5)
+        try await eventually("both logs begin after the forgotten writes") {
+            await stopAll()
+            let bases = try back.map { try ReplicaDisk(path: "\(cluster.directory)/m\($0)", initial: .empty).log.base }
+            try await run(back, writing: "new", count: 5)
+            return bases.allSatisfy { $0.index > forgotten }
+        }
+
+        try await cluster.start(third)
+        try await eventually("the third member ends") { ends.withLock { $0[third] != nil } }
+        // The name of the remedy's first choice is taken.
+        #expect(ends.withLock { $0.count == 1 && $0[third]?.contains("/m3.forked-2.") == true })
+        _ = try await #require(cluster[back[0]]).propose(put("a", "served"))
+        await cluster.halt(third)
+        #expect(
+            try StoppedStore("\(cluster.directory)/m3").machine.view.get(Key("a"))?.value == Array("forgotten".utf8))
         await cluster.end()
     }
 }

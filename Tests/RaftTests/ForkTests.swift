@@ -46,13 +46,17 @@ import Testing
         if !withMemory { elect(one, &lab) }
         write(count, "new", &lab)
         (lab.cuts, lab.output) = ([], [])
+        sendHeartbeats(&lab)
+        lab.with(three) { try $0.readIndex(ReadID(rawValue: 1)) }
+        sendHeartbeats(&lab)
+        return (lab, before)
+    }
+
+    private func sendHeartbeats(_ lab: inout Lab) {
         for _ in 0..<3 * lab.settings.heartbeatTicks {
             lab.tick(one)
             lab.settle()
         }
-        lab.with(three) { try $0.readIndex(ReadID(rawValue: 1)) }
-        lab.settle()
-        return (lab, before)
     }
 
     @Test(arguments: [0, 1, 4, 5, 20], [false, true])
@@ -70,7 +74,7 @@ import Testing
         let (lab, before) = rollBack(withMemory: true, thenWrite: count, isCompacted: isCompacted)
         #expect(lab.peers[three]?.core?.fault?.contains("another history") == true)
         #expect(lab.peers[three]?.entries == before)
-        #expect(!lab.output.contains { $0.hasPrefix("3 read") })
+        #expect(!lab.output.contains { $0.hasPrefix("3 read 1 at") })
     }
 
     @Test func `a follower stops at another command under a known index and term`() {

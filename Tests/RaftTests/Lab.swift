@@ -10,6 +10,7 @@ struct Lab {
         var hardState = HardState()
         var base = EntryID.zero
         var entries: [Entry] = []
+        var lineage = Lineage()
         var snapshot: SnapshotMetadata
         var savesByHand = false
         var pending: [Save] = []
@@ -45,9 +46,10 @@ struct Lab {
     mutating func boot(_ id: PeerID, lostThroughIndex: LogIndex? = nil, mayHaveLostItsDisk: Bool = false) {
         guard var peer = peers[id] else { return }
         peer.boots += 1
-        let restored = Restored(
+        var restored = Restored(
             hardState: peer.hardState, snapshot: peer.snapshot, base: peer.base, entries: peer.entries,
             lostThroughIndex: lostThroughIndex, mayHaveLostItsDisk: mayHaveLostItsDisk)
+        restored.lineage = peer.lineage
         peer.applied = peer.snapshot.index
         peer.appliedTerm = peer.snapshot.term
         peer.appliedConfiguration = peer.snapshot.configuration

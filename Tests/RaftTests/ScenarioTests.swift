@@ -188,6 +188,7 @@ extension Lab {
         guard let term = peers[id]?.core?.term(at: reached) else { return }
         peers[id]?.base = EntryID(index: reached, term: term)
         peers[id]?.entries.removeAll { $0.index <= reached }
+        if let lineage = peers[id]?.core?.compactedLineage { peers[id]?.lineage = lineage }
         say("\(id) log begins after \(reached)")
     }
 

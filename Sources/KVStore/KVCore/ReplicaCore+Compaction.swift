@@ -28,9 +28,10 @@ extension ReplicaCore {
         let tail = applyLogHolds(LogIndex(index.rawValue > tailLength ? index.rawValue - tailLength : 0))
         // Compact in batches: a log that is not large waits until a whole tail length can be dropped.
         guard isLarge || tail.distance(after: raft.compactIndex) >= limits.logTailEntries else { return }
-        let before = raft.compactIndex
+        let before = raft.compactIndex, lineage = raft.compactedLineage
         let after = raft.compact(to: tail)
         if after > before { output.compactLog = after }
+        if raft.compactedLineage != lineage { output.lineage = raft.compactedLineage }
     }
 
     /// Returns `tail`, lowered to the oldest index that a hold protects. Also updates the holds and drops expired ones.

@@ -18,6 +18,7 @@ extension ReplicaCore {
             applyCommitted()
         }
         reportActingRole()
+        if let fork = raft.fork, fork.term != reportedForkTerm { (output.fork, reportedForkTerm) = (fork, fork.term) }
         guard !output.isEmpty else { return nil }
         defer { output = ReplicaOutput() }
         return output
@@ -40,7 +41,7 @@ extension ReplicaCore {
     /// Hands a save to the event loop. If it installs a snapshot, the received state (`stagedState`) goes with it.
     private mutating func submit(_ save: Save) {
         output.save = ReplicaSave(raft: save, state: save.snapshot == nil ? nil : stagedState)
-        if save.snapshot != nil { installSaveID = save.id }
+        if save.snapshot != nil { (installSaveID, output.lineage) = (save.id, raft.compactedLineage) }
     }
 
     private mutating func leadershipChanged() {

@@ -7,6 +7,7 @@ import Raft
 extension ReplicaCore {
     /// Reports that a connection to a peer has been opened.
     package mutating func connected(to peer: PeerID) {
+        raft.connected(to: peer)
         // The peer may have restarted and still be loading its state. Its next state report shows that it is ready.
         if raft.isLeader { raft.peersWithoutState.insert(peer) }
         if peer == raft.configuration.witness { sendDirectoryToWitness() }

@@ -41,6 +41,12 @@ package struct ReplicaOutput: Sendable {
     package var alarms: [StateAlarm] = []
     /// Whether the state was found to be wrong. The shell marks its database as invalid until a snapshot is installed.
     package var invalidatesStateDatabase = false
+    /// The state that was found wrong by its hash. The shell keeps a copy before it marks the database.
+    package var divergedState: DivergedState?
+    /// A leader with another history, which this replica has begun to dispute.
+    package var fork: Fork?
+    /// The new lineage of the compacted log. The shell stores it before the save or the compaction of this output.
+    package var lineage: Lineage?
     /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
     /// The index up to which the log on disk is no longer needed. The shell may remove it later.
@@ -49,7 +55,7 @@ package struct ReplicaOutput: Sendable {
     package var isEmpty: Bool {
         messages.isEmpty && save == nil && outcomes.isEmpty && reads.isEmpty && notices.isEmpty && leadership == nil
             && !hasNewState && !hasNewMembers && alarms.isEmpty && !invalidatesStateDatabase && execution == nil
-            && compactLog == nil
+            && compactLog == nil && fork == nil
     }
 }
 
@@ -185,6 +191,8 @@ package struct ReplicaCore: Sendable {
     var indexHandedToDatabase: LogIndex
     /// The role that was last reported to the shell.
     var reportedRole: ActingRole?
+    /// The term of the last disputed leader that was reported to the shell.
+    var reportedForkTerm: Term?
     /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
     /// The members of the first configuration. Their addresses are used until the member directory lists them.

@@ -18,6 +18,19 @@ package enum StateAlarm: Hashable, Sendable {
     case noMajority(LogIndex, [UInt64])
 }
 
+/// A state that differs from the majority's. It may be the only copy of another history. It is a class for the same
+/// reason as `ReplicaSave`.
+package final class DivergedState: Sendable {
+    package let state: StateMachine
+    /// The members at the state's applied index.
+    package let configuration: Configuration
+
+    init(_ state: StateMachine, _ configuration: Configuration) {
+        self.state = state
+        self.configuration = configuration
+    }
+}
+
 /// The hashes after the last few compared entries.
 struct StateAgreement: Sendable {
     /// The number of compared entries whose hashes are kept.
@@ -125,8 +138,8 @@ extension ReplicaCore {
     /// The same for an index. The entry is looked up in the log, and decoded only if it is small enough to be a tick.
     private func isCompared(_ index: LogIndex) -> Bool {
         guard index.rawValue % limits.entriesPerStateHash != 0 else { return true }
-        guard let entry = raft.entry(at: index), entry.data.count <= Self.tickBytesMax else { return false }
-        return isCompared(entry, isTick: DecodedEntry(entry).isTick)
+        guard let entry = raft.entry(at: index) else { return false }
+        return isCompared(entry, isTick: entry.data.count <= Self.tickBytesMax && DecodedEntry(entry).isTick)
     }
 
     /// Asks the leader to compare all members' states, if this state has not been compared since it was loaded. The
@@ -172,6 +185,9 @@ extension ReplicaCore {
 
     /// Compares the majority's hash at an index with this replica's own, and quarantines the state if they differ.
     mutating func receiveVerdict(_ index: LogIndex, _ hash: UInt64) {
+        // Until this log has an entry of the leader's term, that leader may turn out to have another history. The
+        // states are compared again after that entry.
+        guard raft.isLeader || raft.term(at: raft.commitIndex) == raft.term else { return }
         // While another state is being installed, a mismatch of the old one does not count.
         guard !isQuarantined, installSaveID == nil, stagedState == nil, let own = stateAgreement.hash(at: index),
             own != hash
@@ -188,6 +204,7 @@ extension ReplicaCore {
         stateAgreement.quarantinedAt = now
         output.alarms.append(.diverged(index))
         output.invalidatesStateDatabase = true
+        if !isLoadingState { output.divergedState = DivergedState(state, committedConfiguration) }
         committed.drop()
         cancelSnapshotTransfers()
         raft.suspendApplying()

@@ -13,6 +13,8 @@ package final class LogWriter: Sendable {
         case save(ReplicaSave)
         /// Marks the current state database as corrupt.
         case distrust
+        /// Other work on the data directory that must precede the later steps. It reports its own failures.
+        case other(@Sendable () -> Void)
     }
     private struct Queue {
         var steps: [Step] = []
@@ -57,6 +59,9 @@ package final class LogWriter: Sendable {
     /// Marks the current state as corrupt, in order with the queued saves. The mark covers the states of all earlier
     /// saves; a snapshot in a later save replaces the corrupt state.
     package func distrustState() { add(.distrust) }
+
+    /// Runs `work` on the log's thread, before all saves, marks and compactions that are submitted later.
+    func run(_ work: @escaping @Sendable () -> Void) { add(.other(work)) }
 
     private func add(_ step: Step) {
         let needsScheduling = queue.withLock { queue in
@@ -128,7 +133,7 @@ package final class LogWriter: Sendable {
         var progress: (last: SaveID, count: Int)?
         for step in batch {
             guard case .save(let save) = step else {
-                try distrust()
+                if case .other(let work) = step { work() } else { try distrust() }
                 continue
             }
             progress = (save.raft.id, (progress?.count ?? 0) + 1)

@@ -101,7 +101,8 @@ final class ReplicaLoop: @unchecked Sendable {
         let folder = try ReplicaFolder(
             path: configuration.dataDirectory, initial: voters, cluster: configuration.clusterID,
             mayHaveLostDisk: configuration.raft.isWitness || configuration.joins)
-        let start = try folder.start()
+        var start = try folder.start()
+        start.restored.lineage = LineageFile(configuration).read()
         mayHaveLostItsDisk = start.restored.mayHaveLostItsDisk
         (directory, openedStorage) = (folder.directory, (folder, start.state))
         stateStore = Mutex(start.state?.store)
@@ -366,8 +367,7 @@ extension ReplicaLoop {
         #if PLANTED_MISTAKES
             forgeResponses(to: output.messages)
         #endif
-        // Marks the state as corrupt before queueing the save, which may carry the replacement state.
-        if output.invalidatesStateDatabase { logWriter?.distrustState() }
+        keepHistories(output)
         if let save = output.save {
             transport?.flush()
             if save.state != nil { counters.snapshotsReceivedTotal += 1 }

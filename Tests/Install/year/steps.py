@@ -328,7 +328,7 @@ def rollback(cluster: Cluster, step: Step) -> None:
         start(cluster, [machine])
         return
     assert cluster.snapshot
-    # A new history that has overtaken the old one cannot be noticed (decision 0060).
+    # An earlier release cannot notice a new history that has overtaken the old one (decision 0069).
     cluster.record("# 300 more writes")
     for _ in range(300):
         eventually(cluster.clients.write)
