@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks raft.pml with spin: each cluster must keep all properties, and each planted mistake must break one.
+# Checks the models with spin: each cluster must keep all properties, and each planted mistake must break one.
 # `run.sh CLUSTER [MISTAKE]` runs one search and prints its counterexample.
 set -eu
 
@@ -9,10 +9,10 @@ done
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
-cp "$(dirname "$0")/raft.pml" "$work"
+cp "$(dirname "$0")"/*.pml "$work"
 cd "$work"
 
-# The top of raft.pml explains the parameters.
+# The top of each model explains the parameters.
 parameters() {
     case $1 in
     witness) set -- MEMBERS=3 TERMS=3 ENTRIES=2 LEADS=3 FIRST=3 ROTS=4 WIPES=4 BEFORE=7 AFTER=7 ;;
@@ -20,6 +20,7 @@ parameters() {
     wiped) set -- MEMBERS=3 TERMS=3 ENTRIES=2 LEADS=7 FIRST=7 ROTS=0 WIPES=4 BEFORE=7 AFTER=7 ;;
     five) set -- MEMBERS=5 TERMS=2 ENTRIES=1 LEADS=3 FIRST=1 ROTS=0 WIPES=16 BEFORE=31 AFTER=31 ;;
     replaced) set -- MEMBERS=4 TERMS=2 ENTRIES=2 LEADS=3 FIRST=1 ROTS=0 WIPES=12 BEFORE=7 AFTER=11 ;;
+    rolledback) set -- MEMBERS=3 TERMS=2 ENTRIES=2 ;;
     *) echo "unknown cluster: $1" >&2; exit 2 ;;
     esac
     printf '#define %s\n' "$@" | tr '=' ' '
@@ -31,11 +32,12 @@ search() {
     {
         parameters "$1"
         echo "#define MISTAKE $2"
-        for property in one_leader_in_a_term committed_entries_stay reads_are_fresh; do
+        for property in one_leader_in_a_term committed_entries_stay reads_are_fresh \
+            logs_do_not_blend a_quorum_goes_on stops_have_a_cause; do
             case $3 in none | "$property") checks=1 ;; *) checks=0 ;; esac
             echo "#define CHECKS_$property $checks"
         done
-        echo '#include "raft.pml"'
+        case $1 in rolledback) echo '#include "histories.pml"' ;; *) echo '#include "raft.pml"' ;; esac
     } >model.pml
     # -o2 keeps the variables that only the properties read.
     spin -o2 -a model.pml
@@ -67,7 +69,7 @@ if [ $# -gt 0 ]; then
     check "$1" "${2:-NONE}" none
     exit
 fi
-for cluster in witness damaged wiped five replaced; do check "$cluster" NONE none; done
+for cluster in witness damaged wiped five replaced rolledback; do check "$cluster" NONE none; done
 check damaged IGNORES_MARK committed_entries_stay
 check wiped IGNORES_EMPTY_DISK one_leader_in_a_term
 check witness TRUSTS_OWN_TERM committed_entries_stay
@@ -76,3 +78,6 @@ check witness ANSWERS_COMMIT committed_entries_stay
 check witness CONFIRMS_READS reads_are_fresh
 check five ASKS_MAJORITY one_leader_in_a_term
 check replaced SKIPS_JOINT committed_entries_stay
+check rolledback COMPARES_TERMS logs_do_not_blend
+check rolledback COMPARES_COMMITTED logs_do_not_blend
+check rolledback STOPS_AT_ONCE a_quorum_goes_on
