@@ -51,6 +51,9 @@ func complaints(of bug: PlantedBug) -> [String] {
     case .forgetsPromises, .countsEchoes, .transfersUnderLease, .stopsClockInPause, .driftsBeyondBound:
         ["was elected while"]
     case .countsWitnessAlways: ["not useful again without one machine with data"]
+    case .comparesOnlyTerms: ["has a blend", "is on no disk"]
+    case .stopsAtDispute: ["no quorum serves"]
+    case .forgetsLineage: ["is on no disk"]
     case .ignoresLateness: ["though no member failed"]
     case .sendsWitnessAll, .sendsWitnessUnsaved: ["which no member with data has on disk"]
     }

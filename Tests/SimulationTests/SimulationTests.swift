@@ -107,6 +107,7 @@ private func bound(_ bug: PlantedBug) -> (seeds: Int, weather: Weather) {
     case .forgetsPromises, .countsEchoes, .transfersUnderLease, .stopsClockInPause, .driftsBeyondBound: (120, .siege)
     case .countsWitnessAlways, .sendsWitnessAll, .sendsWitnessUnsaved: (20, .rot)
     case .ignoresLateness: (10, .busy)
+    case .comparesOnlyTerms, .stopsAtDispute, .forgetsLineage: (100, .mixed)
     }
 }
 
@@ -117,7 +118,7 @@ func `a planted bug is found`(_ bug: PlantedBug) {
     let starts: [PlantedBug: UInt64] = [
         .forgetsPromises: 230, .commitsOldTerms: 52, .countsStaleVotes: 33, .readsWithoutRound: 27,
         .truncatesBelowMark: 43, .retriesStateSync: 23, .driftsBeyondBound: 30, .corruptIsShort: 3,
-        .appliesBeforeEffects: 3
+        .appliesBeforeEffects: 3, .takesReadErrorForEnd: 5
     ]
     let first = starts[bug] ?? 1
     let report = Simulation.run(first: first, count: seeds, planted: bug, weather: weather)

@@ -49,6 +49,8 @@ struct Disk {
     private(set) var lost: LogIndex?
     /// The end of the log before the directory was emptied: acknowledgements up to there may still be under way.
     var emptied = LogIndex.zero
+    /// The file with the lineage of the compacted log.
+    var lineage = Lineage()
     private var state: StateDisk
     private(set) var logQueue: [LogOperation] = []
     private(set) var stateQueue: [StateOperation] = []
@@ -269,16 +271,18 @@ extension Disk {
     struct Copy {
         fileprivate var log: LogTwin.Image
         fileprivate var state: StateDisk.Copy
+        fileprivate var lineage: Lineage
         var hardState: HardState
         var last: EntryID
     }
 
-    var copy: Copy { Copy(log: twin.image, state: state.copy, hardState: hardState, last: lastID) }
+    var copy: Copy { Copy(log: twin.image, state: state.copy, lineage: lineage, hardState: hardState, last: lastID) }
 
     /// Starts again from a copy: all later data is gone.
     mutating func bringBack(_ copy: Copy) {
         twin.restore(copy.log)
         state.bringBack(copy.state)
+        lineage = copy.lineage
         log = Disk.open(twin).log
     }
 
@@ -311,6 +315,7 @@ extension Disk {
 
     private mutating func take(_ restored: inout Restored) {
         mistake(&restored)
+        restored.lineage = lineage
         restored.mayHaveLostItsDisk = mayHaveLostItsDisk
         isDamageKnown = restored.lostThroughIndex != nil || mayHaveLostItsDisk
     }

@@ -103,4 +103,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case sendsWitnessUnsaved
     /// A member that runs late itself waits no longer for the others.
     case ignoresLateness
+    /// After a rollback, an index and a term are taken to identify an entry. (This was a real bug.)
+    case comparesOnlyTerms
+    /// A member stops at a leader with another history, although that leader has no quorum. (This was a real bug.)
+    case stopsAtDispute
+    /// A start forgets the leaderships of the compacted log.
+    case forgetsLineage
+
+    /// Whether only a `Rollback` can show it.
+    var needsRollback: Bool { [.comparesOnlyTerms, .stopsAtDispute, .forgetsLineage].contains(self) }
 }

@@ -16,6 +16,7 @@ package struct Report: Sendable, CustomStringConvertible {
             tornWrites, doubtfulSyncs, segments, segmentsReturned, tornMarks, wipedDisks,
             statesReadLate, leadersWithoutState, oldCopies, noticedCopies, firstStarts, emptiedDisks, refusedStarts,
             replacedMembers, emptiedWitnesses, unmountedDisks, unmountedMajorities, unmountedJoiners
+        case quorumsRolledBack, minoritiesRolledBack, termsUsedTwice, forkedMembers, leadersWithoutQuorum
         case lowDisks, growthRefused, damagedTogether, damagedLeaders, witnessesAdded, membersChanged
         case diskStalls, slowDisks, slowClusters, fullDisks, fullDiskWrites, failedWrites, failedSyncs
         case partitions, bridges, rings, oneWayPartitions, isolations, flaps, clogs, ambushes, betrayals, pauses

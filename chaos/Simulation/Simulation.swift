@@ -18,6 +18,11 @@ package enum Simulation {
         seed: UInt64, steps: Int = stepsDefault, planted: PlantedBug? = nil, weather: Weather = .mixed,
         trace: Bool = false
     ) -> Report {
+        if planted?.needsRollback == true {
+            var report = Report(seed: seed)
+            Rollback.run(planted: planted, report: &report)
+            return report
+        }
         var world = World(seed: seed, planted: planted, weather: weather, keepsTrace: trace)
         world.begin()
         world.runFaults(steps: steps)
@@ -25,7 +30,9 @@ package enum Simulation {
         world.runCrawl()
         world.runHealing()
         world.runLoss()
-        return world.finish()
+        var report = world.finish()
+        if report.violation == nil, planted == nil, weather == .mixed { Rollback.run(planted: nil, report: &report) }
+        return report
     }
 
     /// Many seeds from `first` on, added up. Stops at the first violation.

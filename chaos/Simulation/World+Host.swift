@@ -171,6 +171,7 @@ extension World {
         hosts[position].life?.core.advance(to: clock)
         while let output = hosts[position].life?.core.takeOutput() {
             for envelope in output.messages { send(envelope, from: position) }
+            if let lineage = output.lineage { hosts[position].withDisk { $0.lineage = lineage } }
             if let save = output.save {
                 begin(.save(save), position)
                 if planted == .acknowledgesBeforeSync, save.state == nil {
