@@ -121,4 +121,41 @@ struct KeysTests {
         let status = keys("status").split(separator: "\n")
         #expect(status.filter { $0.hasSuffix("one key") }.count == 4, "\(status)")
     }
+
+    @Test(.timeLimit(.minutes(10)))
+    func `no further master restarts after one has died`() async throws {
+        defer { Shell.remove(folder) }
+        _ = Shell.run("mkdir -p \(folder)/m1/pki")
+        try write(ClusterIdentity(directory: "\(folder)/m1/pki").administratorCertificate(name: "root"), "root")
+        _ = Shell.run("cd \(folder); cp -r m1 m2; cp -r m1 m3; cp -r m1/pki operator")
+        let masters = (1...3).map(start)
+        defer { for master in masters { master.end("KILL") } }
+        for number in 1...3 {
+            try await eventually("m\(number) is ready", logs: folder) {
+                ask("root", "/readyz", master: number).hasSuffix("ok 200")
+            }
+        }
+        let leader = try JSON.parse(String(ask("root", "/tern/status").dropLast(4)))["leader"]?.string
+        let servers = (1...3).map { "\(network).\($0):6443" }.joined(separator: ",")
+        // The command is held from the moment at which its first master has the new key.
+        let held =
+            "\(TernProgram.command) keys replace front-proxy --pki-dir operator --server \(servers) >keys.log 2>&1 & "
+            + "until ls m?/pki/*.next.key || ! kill -0 $!; do sleep 0.02; done >/dev/null 2>&1; kill -STOP $!; echo $!"
+        let command = Shell.run("cd \(folder); \(held)").filter(\.isNumber)
+        defer { Shell.end(command, "KILL") }
+        func updated() -> [Int] {
+            (1...3).filter { PrivateFile.exists("\(folder)/m\($0)/pki/front-proxy-ca.next.key") }
+        }
+        let before = updated()
+        try #require(!before.isEmpty, "\(Shell.run("cat \(folder)/keys.log"))")
+        // The victim is the last in the command's order.
+        let waiting = (1...3).filter { !before.contains($0) }
+        let victim = waiting.first { leader == "m\($0)" } ?? waiting.last ?? 3
+        masters[victim - 1].end("KILL")
+        _ = Shell.run("kill -CONT \(command)")
+        try await eventually("the command fails", logs: folder) {
+            Shell.run("cat \(folder)/keys.log").contains("Error:")
+        }
+        #expect(updated() == before, "\(Shell.run("cat \(folder)/keys.log"))")
+    }
 }

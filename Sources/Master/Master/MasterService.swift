@@ -139,9 +139,9 @@ struct MasterService: HTTPService {
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
         case ("GET", ClusterSettings.path): sendJSON(response, 200, settingsJSON)
         case ("GET", KeyService.path):
-            sendJSON(
-                response, 200,
-                ["name": .string(configuration.name), "startedAt": .string(startedAt), "keys": keys.keysInUse.tree])
+            var (status, body) = keys.report()
+            (body["name"], body["startedAt"]) = (.string(configuration.name), .string(startedAt))
+            sendJSON(response, status, body)
         case ("POST", KeyService.path): receiveKeys(request, response)
         case ("DELETE", "/tern/set-aside"): forgetStrikes(response)
         case ("POST", "/tern/transfer"): transfer(to: request.query("to"), response)
@@ -212,7 +212,7 @@ struct MasterService: HTTPService {
             return sendJSON(response, 403, ["error": "only 'tern keys' with an identity directory may send keys"])
         }
         Task {
-            let outcome = keys.handleUpload(request.body)
+            let outcome = keys.handleUpload(request.body, of: request.query(KeyService.keyParameter))
             sendJSON(response, outcome.status, outcome.body)
             if outcome.status == 200 { response.onSent { keys.restartProcess() } }
         }

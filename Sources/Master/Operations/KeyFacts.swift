@@ -35,11 +35,14 @@ package struct KeyFacts: Hashable, Sendable {
     package var trusted: [String]
     /// The fingerprint of the new key that will sign after the next step; nil if none is prepared.
     package var next: String?
+    /// The fingerprints of the keys that were replaced, and must never be trusted again.
+    package var replaced: [String]
 
-    package init(signer: String, trusted: [String], next: String? = nil) {
+    package init(signer: String, trusted: [String], next: String? = nil, replaced: [String] = []) {
         self.signer = signer
         self.trusted = Set(trusted + [signer]).sorted()
         self.next = next
+        self.replaced = replaced
     }
 
     package var stage: Stage {
@@ -47,15 +50,36 @@ package struct KeyFacts: Hashable, Sendable {
         return trusted.count > 1 ? .signing : .settled
     }
 
+    /// Whether both sign with the same key, and trust the same keys.
+    package func matches(_ other: KeyFacts) -> Bool { signer == other.signer && trusted == other.trusted }
+
+    package func sharesKey(with other: KeyFacts) -> Bool { !Set(trusted).isDisjoint(with: other.trusted) }
+
+    /// Whether `other` trusts a key that was replaced here, and is no longer trusted here.
+    package func supersedes(_ other: KeyFacts) -> Bool {
+        !Set(replaced).subtracting(trusted).isDisjoint(with: other.trusted)
+    }
+
+    /// Whether one step of a rotation leads from `earlier` to this state.
+    package func follows(_ earlier: KeyFacts) -> Bool {
+        switch (earlier.stage, stage) {
+        case (.settled, .prepared), (.signing, .settled): signer == earlier.signer
+        case (.prepared, .signing): signer == earlier.next
+        default: false
+        }
+    }
+
     package init?(_ tree: JSON) {
         guard let signer = tree["signer"]?.string else { return nil }
         self.init(
-            signer: signer, trusted: tree["trusted"]?.elements.compactMap(\.string) ?? [], next: tree["next"]?.string)
+            signer: signer, trusted: tree["trusted"]?.elements.compactMap(\.string) ?? [], next: tree["next"]?.string,
+            replaced: tree["replaced"]?.elements.compactMap(\.string) ?? [])
     }
 
     package var tree: JSON {
         var tree: JSON = ["signer": .string(signer), "trusted": .array(trusted.map { .string($0) })]
         if let next { tree["next"] = .string(next) }
+        if !replaced.isEmpty { tree["replaced"] = .array(replaced.map { .string($0) }) }
         return tree
     }
 }

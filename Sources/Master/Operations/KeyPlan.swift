@@ -9,9 +9,57 @@ package struct KeyPlan: Sendable {
 
     package init(_ key: ClusterKey, wanted: KeyFacts) { (self.key, self.wanted) = (key, wanted) }
 
+    /// A master that answers, with its state of the key.
+    package struct Master: Sendable {
+        package var name: String
+        package var facts: KeyFacts
+        package var isReady: Bool
+
+        package init(_ name: String, _ facts: KeyFacts, isReady: Bool) {
+            (self.name, self.facts, self.isReady) = (name, facts, isReady)
+        }
+    }
+
+    package enum Step: Hashable, Sendable {
+        case done
+        case restart(master: String)
+        /// This master is not ready, so no other one may restart.
+        case wait(master: String)
+        /// The wanted keys must not reach the masters.
+        case refuse(reason: String)
+    }
+
     /// Whether a master runs with the wanted keys.
-    package func isUsed(by master: KeyFacts) -> Bool {
-        master.signer == wanted.signer && master.trusted == wanted.trusted
+    package func isUsed(by master: KeyFacts) -> Bool { master.matches(wanted) }
+
+    /// What to do next. `masters` are all masters, in the order in which they should restart. A master restarts only
+    /// while all others are ready. It need not be ready itself, because other keys may be the cause.
+    package func nextStep(among masters: [Master]) -> Step {
+        if let later = masters.first(where: { $0.facts.supersedes(wanted) }) {
+            return .refuse(reason: remedy(for: later.name, later.facts))
+        }
+        guard masters.contains(where: { $0.facts.sharesKey(with: wanted) }) else {
+            return .refuse(reason: "no master uses the \(key.rawValue) keys of this directory: run this on a master")
+        }
+        let outdated = masters.filter { !isUsed(by: $0.facts) }
+        let next = outdated.first { !$0.isReady } ?? outdated.first
+        if let absent = masters.first(where: { !$0.isReady && $0.name != next?.name }) {
+            return .wait(master: absent.name)
+        }
+        return next.map { .restart(master: $0.name) } ?? .done
+    }
+
+    /// What the operator does about a master that does not use the wanted keys.
+    package func remedy(for name: String, _ master: KeyFacts) -> String {
+        func command(_ facts: KeyFacts) -> String {
+            "'tern keys \(facts.stage == .settled ? "finish" : "replace") \(key.rawValue)'"
+        }
+        if master.supersedes(wanted) {
+            return "this machine has a key that the master \(name) has replaced: run \(command(master)) on \(name)"
+        }
+        let isKnownOrder = master.sharesKey(with: wanted) || wanted.supersedes(master)
+        return "the master \(name) has other keys: \(command(wanted))"
+            + (isKnownOrder ? "" : ", on the master whose keys are the right ones")
     }
 
     /// Why the key cannot be replaced at all while the cluster has these nodes; nil if it can.

@@ -18,7 +18,9 @@ package enum SealedIdentity {
     package static let keyFile = "encryption.yaml"
     /// The files that only some clusters have: `keyFile`, and those of current or past key rotations.
     package static let optionalFiles = [
-        keyFile, "ca-bridge.crt", "sa.pub", "ca.next.key", "store-ca.next.key", "front-proxy-ca.next.key", "sa.next.key"
+        keyFile, "ca-bridge.crt", "sa.pub", "ca.next.key", "store-ca.next.key", "front-proxy-ca.next.key",
+        "sa.next.key",
+        "ca.replaced", "store-ca.replaced", "front-proxy-ca.replaced", "sa.replaced"
     ]
     package static let keyBytes = 32
     /// The start of the additional authenticated data. It names the format's version; the token's ID follows it.

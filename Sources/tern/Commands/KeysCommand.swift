@@ -59,9 +59,8 @@ struct KeysCommand: AsyncParsableCommand {
                 let stage = isReplaceable ? stage(wanted) : "one key, which another authority signed"
                 printLine("\(pad(key.rawValue, 18))\(pad(String(wanted.signer.prefix(12)), 14))\(stage)")
                 for (name, keys) in keysByMaster.sorted(by: { $0.key < $1.key }) {
-                    if let masterKey = keys[key], plan.isUsed(by: masterKey) { continue }
-                    notes.append(
-                        "\(key.rawValue): the master \(name) has other keys: 'tern keys replace \(key.rawValue)'")
+                    guard let masterKey = keys[key], !plan.isUsed(by: masterKey) else { continue }
+                    notes.append("\(key.rawValue): \(plan.remedy(for: name, masterKey))")
                 }
                 if wanted.stage == .prepared {
                     notes.append("\(key.rawValue): go on with 'tern keys replace \(key.rawValue)'")

@@ -22,6 +22,7 @@ struct MasterJoin {
     /// A master that does not respond for this many seconds counts as lost.
     private static let unreachableTimeoutSeconds = 15
     private static let peerPort = 2380
+    private static let newCommandAdvice = "Run 'tern token create --join master' on a master for a new command"
     var name: String
     var address: String
     /// The API addresses of the existing masters.
@@ -45,6 +46,7 @@ struct MasterJoin {
         // The stage that an earlier run of this same command reached; nil before its first change.
         let progress = JoinProgress(machine.dataDir, token: token)
         if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) {
+            if !Files.exists("\(store)/state.sqlite") { try await catchUpWithCluster() }
             return try await start(previousSettings)
         }
         // The earlier run may have been interrupted just after it wrote the settings.
@@ -87,6 +89,16 @@ struct MasterJoin {
         try await start(settings)
     }
 
+    /// Prepares the first start of a master that an earlier run has set up. Keys and flags may have changed since.
+    private func catchUpWithCluster() async throws {
+        let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
+        defer { Task { await connection.client.shutdown() } }
+        try await connection.requirePresentKeys(
+            in: identity, ownAddress: address, remedy: "\(Self.newCommandAdvice), and add --replace to it")
+        try ConfigFolder(dataDirectory: machine.dataDir)
+            .install(try await connection.config(of: .master, name, identity: identity))
+    }
+
     private func ownServer(_ settings: ServiceFlags) -> String {
         "\(address.bracketed):\(settings["--secure-port"] ?? "6443")"
     }
@@ -96,9 +108,9 @@ struct MasterJoin {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
-    /// Checks the flags before the first change. Then it may remove the member with this master's name, if that member
-    /// is at another address and no longer responds; it throws if it does respond. Uses a temporary copy of the
-    /// identity, so that a failure leaves this machine unchanged.
+    /// Checks the keys and flags before the first change. Then it may remove the member with this master's name, if
+    /// that member is at another address and no longer responds; it throws if it does respond. Uses a temporary copy of
+    /// the identity, so that a failure leaves this machine unchanged.
     private func prepareCluster(_ identityFiles: [String: String], removesFormerMember: Bool) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
@@ -106,6 +118,8 @@ struct MasterJoin {
         try KeyFiles(identityFiles).write(folder)
         let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
         defer { Task { await connection.client.shutdown() } }
+        try await connection.requirePresentKeys(
+            in: folder, ownAddress: address, remedy: "Nothing was changed. \(Self.newCommandAdvice)")
         let members = try await connection.members(), settings = try await connection.settings()
         _ = try checkedFlags(members, settings, try await connection.config(of: .master, name, identity: folder))
         guard removesFormerMember, let former = members.first(where: { $0.name == name && $0.host != address }) else {

@@ -3,6 +3,7 @@ import APIClient
 import ArgumentParser
 import Logging
 import Master
+import NIOCore
 import NIOPosix
 import NetPKI
 import Operations
@@ -30,7 +31,8 @@ struct ClusterAccess: ParsableArguments {
         var servers: String
     }
 
-    func open() throws -> Connection {
+    /// `timeout` replaces the client's limit for each request to the masters of `--pki-dir`.
+    func open(timeout: TimeAmount? = nil) throws -> Connection {
         guard let pkiDir else { return try openLocalCluster() }
         let identity = try ClusterIdentity(existing: pkiDir)
         let admin = try TLSIdentity(try identity.administratorCertificate(name: "tern-admin"))
@@ -38,9 +40,9 @@ struct ClusterAccess: ParsableArguments {
         var logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })
         logger.logLevel = .error
         let servers = server.split(separator: ",").map { "https://\($0)" }
-        let client = try RESTClient(
-            RESTClientConfiguration(servers: servers, tls: tls), group: MultiThreadedEventLoopGroup.singleton,
-            logger: logger)
+        var configuration = RESTClientConfiguration(servers: servers, tls: tls)
+        if let timeout { configuration.timeout = timeout }
+        let client = try RESTClient(configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         return Connection(client: client, authorityPEM: identity.clusterCA.certificatePEM, servers: server)
     }
 

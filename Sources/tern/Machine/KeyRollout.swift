@@ -122,10 +122,14 @@ struct KeyRollout {
     }
 
     /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by
-    /// one.
-    /// `plan` names the key, and the fingerprints that must sign and be trusted.
+    /// one. All masters are checked before each restart. `plan` names the key, and the fingerprints that must sign and
+    /// be trusted.
     func updateMasters(_ plan: KeyPlan) async throws {
-        for master in try await patiently({ try await outdatedMasters(plan) }) { try await restart(master, plan) }
+        var updated: Set<String> = []
+        while let master = try await patiently({ try await restartNextMaster(plan, after: updated) }) {
+            try await waitForRestart(master, plan)
+            updated.insert(master.name)
+        }
     }
 
     private struct AbsentMaster: Error, CustomStringConvertible {
@@ -144,33 +148,43 @@ struct KeyRollout {
         }
     }
 
-    private func outdatedMasters(_ plan: KeyPlan) async throws -> [MasterEndpoint] {
+    /// Returns the master that restarts now; nil if all use the plan's keys.
+    private func restartNextMaster(_ plan: KeyPlan, after updated: Set<String>) async throws -> MasterEndpoint? {
         guard try await connection.waitUntilReady(seconds: 0) else {
             throw AbsentMaster(description: "the API is not ready: 'tern doctor' says why")
         }
         let endpoints = try await masters()
-        // Checks all masters first, so that none is restarted while another one is down.
-        var outdated: [MasterEndpoint] = []
-        for master in endpoints {
-            let state: (keys: [ClusterKey: KeyFacts], isReady: Bool)
-            do { state = try await keys(of: master) } catch let error as StatusError {
-                throw AbsentMaster(
-                    description: "\(master.name) does not answer: \(error.message). Start it, or remove it for good")
+        var states: [KeyPlan.Master] = []
+        for master in endpoints { states.append(try await state(of: master, plan.key)) }
+        switch plan.nextStep(among: states) {
+        case .done: return nil
+        case .wait(let name): throw AbsentMaster(description: "\(name) is not ready: see its log")
+        case .refuse(let reason): throw CommandFailure(reason)
+        case .restart(let name):
+            guard !updated.contains(name), let master = endpoints.first(where: { $0.name == name }) else {
+                throw CommandFailure("the keys of \(name) have changed again: does 'tern keys' run on another master?")
             }
-            guard state.isReady else { throw AbsentMaster(description: "\(master.name) is not ready: see its log") }
-            let isUpToDate = state.keys[plan.key].map(plan.isUsed) == true
-            if !isUpToDate { outdated.append(master) }
+            try await send(plan.key, to: master)
+            return master
         }
-        return outdated
     }
 
-    /// Sends the key files to one master, and waits until it has restarted with them and is ready.
-    private func restart(_ master: MasterEndpoint, _ plan: KeyPlan) async throws {
+    private func state(of master: MasterEndpoint, _ key: ClusterKey) async throws -> KeyPlan.Master {
+        let state: (keys: [ClusterKey: KeyFacts], isReady: Bool)
+        do { state = try await keys(of: master) } catch let error as StatusError {
+            throw AbsentMaster(
+                description: "\(master.name) does not answer: \(error.message). Start it, or remove it for good")
+        }
+        guard let facts = state.keys[key] else { throw CommandFailure("\(master.name) has no \(key.rawValue) key") }
+        return KeyPlan.Master(master.name, facts, isReady: state.isReady)
+    }
+
+    /// Sends the key files to one master, which then restarts.
+    private func send(_ key: ClusterKey, to master: MasterEndpoint) async throws {
         let files = JSON(try KeyFiles(directory: directory).contents)
-        let response = try await patiently {
-            try await withClient(master) {
-                try await $0.raw("POST", KeyService.path, body: ByteBuffer(bytes: files.serialized()))
-            }
+        let target = "\(KeyService.path)?\(KeyService.keyParameter)=\(key.rawValue)"
+        let response = try await withClient(master) {
+            try await $0.raw("POST", target, body: ByteBuffer(bytes: files.serialized()))
         }
         let json = try JSON.parse(Array(response.body.readableBytesView))
         guard response.status == 200 else {
@@ -178,6 +192,10 @@ struct KeyRollout {
                 "\(master.name) refuses the keys: \(json["error"]?.string ?? "status \(response.status)")")
         }
         if json["restarts"]?.bool != true { printLine("Restart the master \(master.name) now.") }
+    }
+
+    /// Waits until the master uses the plan's keys and is ready.
+    private func waitForRestart(_ master: MasterEndpoint, _ plan: KeyPlan) async throws {
         let deadline = monotonicMilliseconds() + Self.restartTimeoutSeconds * 1000
         while monotonicMilliseconds() < deadline {
             try await Task.sleep(for: .milliseconds(200))

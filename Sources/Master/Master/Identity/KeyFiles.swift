@@ -11,6 +11,8 @@ package struct KeyFiles: Sendable, Hashable {
     static let bridgesFile = "ca-bridge.crt"
     /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
+    /// The number of replaced keys of each kind whose fingerprints are kept.
+    static let replacedMax = 32
 
     /// The contents of the files by name. A file that does not exist has no entry.
     package private(set) var contents: [String: String] = [:]
@@ -47,6 +49,16 @@ package struct KeyFiles: Sendable, Hashable {
             return name.hasSuffix(".key") ? 2 : 1  // a signing key, or else a certificate or public key
         }
         return (0...3).flatMap { phase in changed.filter { rank($0) == phase } }
+    }
+
+    /// These files, with those of one key taken from `other`.
+    package func taking(_ key: ClusterKey, from other: KeyFiles) -> KeyFiles {
+        var result = self
+        for name in SealedIdentity.files + SealedIdentity.optionalFiles
+        where name.hasPrefix("\(key.file).") || (key == .cluster && name == Self.bridgesFile) {
+            result[name] = other[name]
+        }
+        return result
     }
 
     package func write(_ directory: String) throws(PKIError) {
@@ -87,7 +99,13 @@ package struct KeyFiles: Sendable, Hashable {
         }
         // Ignore a next key that an interrupted step left behind: one that already signs or is not trusted.
         if let candidate = next, candidate == signer || !trusted.contains(candidate) { next = nil }
-        return KeyFacts(signer: signer, trusted: trusted, next: next)
+        let replaced = self["\(key.file).replaced"].split(separator: "\n").map(String.init)
+        return KeyFacts(signer: signer, trusted: trusted, next: next, replaced: replaced)
+    }
+
+    /// What a master with these files reports.
+    package func masterKeys() throws(PKIError) -> MasterKeys {
+        MasterKeys(try facts(), encryptionFile: self[SealedIdentity.keyFile])
     }
 
     /// Whether Tern can rotate this key. It cannot if another CA signed it; the further certificates in its file are
@@ -175,8 +193,13 @@ package struct KeyFiles: Sendable, Hashable {
         self["\(key.file).next.key"] = ""
     }
 
-    /// Step 3: removes all keys except the signing key, so that only that key is trusted.
+    /// Step 3: removes all keys except the signing key, so that only that key is trusted. Their fingerprints stay, so
+    /// that a master with outdated files cannot bring them back.
     package mutating func removeOtherKeys(_ key: ClusterKey) throws(PKIError) {
+        let before = try facts(key)
+        let replaced = before.replaced + before.trusted.filter { !before.replaced.contains($0) }
+        self["\(key.file).replaced"] =
+            replaced.filter { $0 != before.signer }.suffix(Self.replacedMax).map { $0 + "\n" }.joined()
         self["\(key.file).next.key"] = ""
         if key == .serviceAccounts {
             self[Self.tokenKeysFile] = ""
