@@ -215,6 +215,22 @@ struct EndpointSliceTests {
         #expect(slices(nil, [], existing: [made, foreign]).summaries == ["delete endpointslices s1"])
     }
 
+    @Test func `an orphaned slice stays until a new Service takes its name`() throws {
+        var orphan = stored(try #require(slices(service(), []).created(.endpointSlices).first), "s1")
+        orphan["metadata", "resourceVersion"] = "7"
+        let options = DeleteOptions(uid: "uid-s1", resourceVersion: "7")
+        #expect(slices(nil, [], existing: [orphan]) == [.delete(.endpointSlices, Target(orphan), options)])
+        orphan["metadata", "ownerReferences"] = nil
+        var ending = service()
+        ending["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        #expect(slices(ending, [backend("a", "10.244.0.9")], existing: [orphan]) == [])
+        #expect(slices(nil, [], existing: [orphan]) == [])
+        #expect(
+            slices(service(), [], existing: [orphan]).summaries == [
+                "require services web", "create endpointslices web-", "delete endpointslices s1"
+            ])
+    }
+
     @Test func `headless services have slices without ports`() {
         let made = slices(service(["clusterIP": "None", "ports": .null]), [backend("a", "10.244.0.9")]).created(
             .endpointSlices

@@ -21,24 +21,33 @@ package enum EndpointSlicePlan {
         -> [Change]
     {
         let managedSlices = slices.filter { $0.labels[managedByLabel] == manager && !$0.isBeingDeleted }
+        guard let service else {
+            // A slice without an owner was orphaned on purpose. The resourceVersion protects one whose owner the cache
+            // still shows.
+            return managedSlices.filter { $0.controllerReference != nil }.map {
+                .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid, resourceVersion: $0.resourceVersion))
+            }
+        }
         // `ServiceEndpoints` is nil for an ExternalName Service or one without a selector. The slices of such a Service
         // are left alone; they are deleted only with the Service.
-        guard let service, ServiceEndpoints(service, pods: []) != nil else {
-            guard service == nil else { return [] }
-            return managedSlices.map { .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid)) }
-        }
+        guard ServiceEndpoints(service, pods: []) != nil else { return [] }
+        let ownSlices = managedSlices.filter { $0.controllerReference?["uid"]?.string == service.uid }
         var changes: [Change] = []
         var handledUIDs: Set<String> = []
         for family in ServiceEndpoints.families(of: service) {
             guard let wanted = ServiceEndpoints(service, pods: pods, family: family) else { continue }
-            let familySlices = managedSlices.filter { $0["addressType"]?.string == family.rawValue }
+            let familySlices = ownSlices.filter { $0["addressType"]?.string == family.rawValue }
             changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, zoneHints, now)
         }
-        changes += managedSlices.filter { !handledUIDs.contains($0.uid) }.map {
+        // The slices of an earlier Service of this name are replaced. Those that a deletion has orphaned stay.
+        changes += (service.isBeingDeleted ? ownSlices : managedSlices).filter { !handledUIDs.contains($0.uid) }.map {
             .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid))
         }
         // A Service serves until its finalizers are gone, but a new slice would hold up a deletion in the foreground.
-        return changes.filter { if case .create = $0 { !service.isBeingDeleted } else { true } }
+        if service.isBeingDeleted { return changes.filter { if case .create = $0 { false } else { true } } }
+        // The cache may show an orphaned slice before it shows the deletion of its Service.
+        return ownSlices.count < managedSlices.count
+            ? [.require(.alive(.services, Target(service)))] + changes : changes
     }
 
     /// Plans the slices of one address family. Adds the UIDs of the slices that it has dealt with to `handledUIDs`; the
