@@ -9,6 +9,16 @@ import Testing
         }
     }
 
+    @Test func `a binding that a user has made for another role gets no default subjects`() throws {
+        let wanted = try #require(
+            DefaultRoles.objects().first { $0.name == "system:discovery" && $0["roleRef"] != nil })
+        var present = wanted
+        present["subjects"] = [["kind": "User", "name": "ann"]]
+        #expect(RoleReconciliation.merged(present, wanted)?["subjects"]?.elements.count == 2)
+        present["roleRef", "name"] = "cluster-admin"
+        #expect(RoleReconciliation.merged(present, wanted) == nil)
+    }
+
     @Test func `a default role that lost a rule gets it back and keeps what somebody added`() throws {
         let wanted = try #require(
             DefaultRoles.objects().first { $0.kind == "ClusterRole" && ($0["rules"]?.elements.count ?? 0) > 1 })

@@ -48,8 +48,8 @@ extension Bootstrap {
     }
 
     /// Creates the default StorageClass, which uses directories on the nodes' disks. To use another default, an
-    /// administrator removes its annotation. If it is deleted, the next leader recreates it, as the default only
-    /// if there is no other.
+    /// administrator removes its annotation. If it is deleted, it returns, as the default only if there is no
+    /// other.
     package func ensureDefaultStorageClass() async throws(StatusError) {
         let annotation: String = "storageclass.kubernetes.io/is-default-class"
         let classes: [JSON] = try await client.list(.storageClasses, namespace: nil, ListOptions()).items

@@ -42,7 +42,6 @@ package struct Bootstrap: Sendable {
         try await ensurePriorityClasses()
         try await ensureServices()
         try await ensurePlatformObjects()
-        if configuration.dnsAddresses.count > 1 { try await makeDNSDualStack() }
     }
 
     /// Creates the namespaces `default`, `kube-system`, `kube-public` and `kube-node-lease`.
@@ -76,6 +75,7 @@ package struct Bootstrap: Sendable {
         let dns = configuration.dnsAddresses.isEmpty ? [] : [MasterService.dns(addresses: configuration.dnsAddresses)]
         try await createMissing(
             .services, [MasterService.service(address: configuration.apiAddress, port: configuration.apiPort)] + dns)
+        if configuration.dnsAddresses.count > 1 { try await makeDNSDualStack() }
     }
 
     /// Adds the second address to `kube-dns` after the cluster has become dual-stack.

@@ -5,6 +5,8 @@ package enum RoleReconciliation {
     /// Returns the stored object with the missing parts added, or nil if it needs no update.
     package static func merged(_ present: JSON, _ wanted: JSON) -> JSON? {
         if present.annotations[DefaultRoles.autoupdate] == "false" { return nil }
+        // The default subjects must not get the rights of another role, to which a user has bound this name.
+        if present["roleRef"] != wanted["roleRef"] { return nil }
         var object = present
         for (key, value) in wanted.labels where present.labels[key] == nil {
             object["metadata", "labels", key] = .string(value)

@@ -1,5 +1,5 @@
-// A task of the leading master: creates the cluster's default objects, and keeps the endpoints of the Service
-// `kubernetes` pointing at the live masters. Every step is idempotent.
+// A task of the leading master: creates the cluster's default objects, watches them and brings them back, and keeps the
+// endpoints of the Service `kubernetes` pointing at the live masters. Every step is idempotent.
 import API
 import APIServer
 import Access
@@ -12,9 +12,6 @@ import Synchronization
 final class BootstrapTask: LeaderTask {
     static let taskName = LeaderTaskName.bootstrap
     static let period: Duration = .seconds(2)
-    static let retryDelay: Duration = .milliseconds(200)
-    /// The number of rounds between repairs of the objects that change only if a user edits them.
-    static let roundsPerRepair = 15
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
     private let replica: Replica
@@ -52,66 +49,88 @@ final class BootstrapTask: LeaderTask {
             through: client)
     }
 
-    /// Creates the administrators' role binding, and returns whether that succeeded. A failure is only logged, because
-    /// a policy or webhook may forbid the binding and the bootstrap must continue.
-    private func bindAdministrators(_ bootstrap: Bootstrap) async -> Bool {
-        do throws(StatusError) {
-            try await bootstrap.bindAdministratorsOnce()
-            return true
-        } catch {
-            logger.warning("the administrators' group gets no rights yet: \(error)")
-            return false
-        }
-    }
+    private var isBare: Bool { configuration.standIn != nil }
 
-    /// Bootstraps once, and then publishes the masters' endpoints and repairs objects until the task is cancelled.
-    private func run(_ client: any ObjectClient, _ term: Term) async {
+    private var settings: Bootstrap.Configuration {
         var settings = Bootstrap.Configuration(
             apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
-        let isBare = configuration.standIn != nil
         settings.dnsAddresses = isBare ? [] : configuration.dnsAddress.split(separator: ",").map(String.init)
         settings.serviceRanges = configuration.serviceNetwork.split(separator: ",").map(String.init)
         settings.clientAuthority = configuration.access.clientAuthorities(beside: identity.clusterCA.certificatePEM)
         settings.frontProxyAuthority = identity.frontProxyCA.certificatePEM
+        return settings
+    }
+
+    /// Writes the default objects, and then publishes the masters' endpoints and follows the objects until the task is
+    /// cancelled.
+    private func run(_ client: any ObjectClient, _ term: Term) async {
         let bootstrap = Bootstrap(client: client, configuration: settings)
-        var isBootstrapped = false, areAdministratorsBound = false
-        var rounds = 0
-        var lastCatalogue: Catalogue?
+        let groups = DefaultObjects.allCases.filter { !isBare || ![.administrators, .storageClass].contains($0) }
+        let schedule = SharedSchedule(groups)
+        var lastCatalogue = catalogue.current
+        await restoreDue(schedule, bootstrap)
+        guard !Task.isCancelled else { return }
+        if !isBare { recordLeaderElection(term, client) }
         let endpoints = EndpointPublisher(
             bootstrap: bootstrap, client: client, serviceAddress: configuration.serviceAddress, replica: replica,
             peers: peers, logger: logger)
-        // A task of its own, because a probe of a dead master takes seconds.
-        let publishing = RestartableTask()
-        defer { publishing.end() }
-        while !Task.isCancelled {
-            do {
-                if !isBare && !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
-                    try await bootstrap.ensureNamespaces()
-                    areAdministratorsBound = await bindAdministrators(bootstrap)
+        await withDiscardingTaskGroup { tasks in
+            // A task of its own, because a probe of a dead master takes seconds.
+            tasks.addTask { await endpoints.run() }
+            for group in groups {
+                for scope in group.scopes { tasks.addTask { await Self.follow(scope, of: group, client, schedule) } }
+            }
+            while true {
+                do { try await sleep(schedule) } catch { return }
+                if case let current = catalogue.current, current !== lastCatalogue {
+                    lastCatalogue = current
+                    schedule.update { $0.request(.apiServices, at: $1) }
                 }
-                if !isBootstrapped {
-                    try await bootstrap.run()
-                    if !isBare {
-                        try await bootstrap.ensureDefaultStorageClass()
-                        recordLeaderElection(term, client)
-                    }
-                    publishing.begin { await endpoints.run() }
-                }
-                isBootstrapped = true
-                let currentCatalogue = catalogue.current
-                if lastCatalogue !== currentCatalogue || rounds % Self.roundsPerRepair == 0 {
-                    try await bootstrap.reconcileAuthenticationConfigMap()
-                    try await bootstrap.reconcileLocalAPIServices(currentCatalogue.schema.served)
-                }
-                configuration.standIn?.isBootstrapped.store(true, ordering: .releasing)
-                (lastCatalogue, rounds) = (currentCatalogue, rounds + 1)
-                try await Beat.sleep(atMost: Self.period)
-            } catch is CancellationError {
-                return
-            } catch {
-                if !Task.isCancelled { logger.warning("bootstrap: \(error)") }
-                do { try await Task.sleep(for: Self.retryDelay) } catch { return }
+                await restoreDue(schedule, bootstrap)
             }
         }
+    }
+
+    private static func follow(
+        _ scope: InformerScope, of group: DefaultObjects, _ client: any ObjectClient, _ schedule: SharedSchedule
+    ) async {
+        await Follower<Never>(client, scope, item: { _ in nil }) { event in
+            if group.isConcerned(by: event) { schedule.update { $0.request(group, at: $1 + RestoreSchedule.grace) } }
+        }.run()
+    }
+
+    private func sleep(_ schedule: SharedSchedule) async throws {
+        let left: Duration? = schedule.update { schedule, now in schedule.nextTime.map { $0 - now } }
+        guard let left, left < Self.period else { return try await Beat.sleep(atMost: Self.period) }
+        try await Task.sleep(for: max(left, .milliseconds(1)))
+    }
+
+    /// A failure is logged and tried again, because a policy or webhook may forbid an object for a long time.
+    private func restoreDue(_ schedule: SharedSchedule, _ bootstrap: Bootstrap) async {
+        for group in schedule.update({ $0.takeDue(now: $1) }) {
+            do throws(StatusError) {
+                try await group.restore(with: bootstrap, served: catalogue.current.schema.served)
+                schedule.update { schedule, _ in schedule.succeeded(group) }
+            } catch {
+                if Task.isCancelled { return }
+                logger.warning("failed to write the default objects (\(group.rawValue)): \(error)")
+                schedule.update { $0.failed(group, now: $1) }
+            }
+        }
+        guard !schedule.update({ schedule, _ in schedule.hasFailures }) else { return }
+        configuration.standIn?.isBootstrapped.store(true, ordering: .releasing)
+    }
+}
+
+/// The schedule of one term with its clock, which the task and its watches share.
+private final class SharedSchedule: Sendable {
+    private let start: ContinuousClock.Instant = .now
+    private let schedule: Mutex<RestoreSchedule>
+
+    init(_ groups: [DefaultObjects]) { schedule = Mutex(RestoreSchedule(groups)) }
+
+    /// `body` also gets the present time.
+    func update<Value: Sendable>(_ body: (inout RestoreSchedule, Duration) -> Value) -> Value {
+        schedule.withLock { body(&$0, .now - start) }
     }
 }
