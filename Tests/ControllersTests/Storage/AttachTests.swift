@@ -171,6 +171,22 @@ struct AttachPlanTests {
             ])
     }
 
+    @Test func `a node lists a CSI volume only while its attachment is attached`() {
+        let other = "kubernetes.io/fc/1"
+        let holder = NodeView(place("w1", attached: [other, key], inUse: [key]))
+        #expect(AttachPlan.changes(of: holder, attachments: [attachment("w1")]) == [])
+        for attachments in [[], [attachment("w1", status: ["attached": false])], [attachment("w2")]] {
+            let lists = AttachPlan.changes(of: holder, attachments: attachments).map { change -> [String] in
+                if case .patch(.nodes, _, "status", _, let patch) = change {
+                    AttachedVolume.attached(to: patch)
+                } else {
+                    []
+                }
+            }
+            #expect(lists == [[other]])
+        }
+    }
+
     @Test func `pods learn why their volume is not attached`() {
         let failed = attachment("w1", status: ["attached": false, "attachError": ["message": "no disk"]])
         #expect(
@@ -276,7 +292,25 @@ struct AttachClusterTests {
                 .nodes, namespace: nil, name: "w1", subresource: "status", type: .merge,
                 ["status": ["volumesInUse": AttachedVolume.inUseField(names)]])
         }
+        func waitForList(_ names: [String], _ what: String) async throws {
+            try await cluster.until(what) {
+                AttachedVolume.attached(to: try await client.get(.nodes, namespace: nil, name: "w1")) == names
+            }
+        }
         try await use([key])
+        // Another controller deletes the attachment, and the pod gets a new one.
+        try await client.delete(AttachedVolume.attachments, namespace: nil, name: name, DeleteOptions())
+        try await waitForList([], "the node no longer lists the volume")
+        try await cluster.wait("attached again") {
+            try await client.patch(
+                AttachedVolume.attachments, namespace: nil, name: name, subresource: "status", type: .merge,
+                ["status": ["attached": true]])
+        }
+        try await waitForList([key], "the node lists the volume again")
+        _ = try await client.patch(
+            .nodes, namespace: nil, name: "w1", subresource: "status", type: .merge,
+            ["status": ["volumesAttached": AttachedVolume.attachedField([key + "-gone"])]])
+        try await waitForList([key], "an edited list is corrected")
         try await client.delete(.pods, namespace: "default", name: "p", DeleteOptions())
         try await cluster.until("the pod is gone") { try await cluster.pods().isEmpty }
         _ = try await client.get(AttachedVolume.attachments, namespace: nil, name: name)

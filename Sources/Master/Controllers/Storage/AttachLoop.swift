@@ -1,8 +1,10 @@
-// The attach/detach controller for CSI volumes: its loop, and the object changes that enqueue a volume.
+// The attach/detach controller for CSI volumes: its loop, and the object changes that enqueue a volume or a node.
 
 import API
 
 struct AttachLoop: ControllerArea {
+    /// The queue's keys are names of volumes, and names of nodes after this prefix.
+    private static let nodePrefix = "node/"
     private let caches: Caches
     private let volumes: Loop
     /// Measures for how long each node has been unreachable, so that its volumes can be detached by force.
@@ -19,9 +21,17 @@ struct AttachLoop: ControllerArea {
             seed: {
                 unneeded.withLock { $0 = UnneededAttachments() }
                 return storage.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name)
+                    + caches.nodes.all { !$0.attachedVolumes.isEmpty }.map { Self.nodePrefix + $0.name }
             }
         ) { key, leader in
-            await Self.reconcile(key, caches, silent, unneeded, settings, leader)
+            guard key.hasPrefix(Self.nodePrefix) else {
+                return await Self.reconcile(key, caches, silent, unneeded, settings, leader)
+            }
+            guard let node = caches.nodes.get(String(key.dropFirst(Self.nodePrefix.count))) else {
+                return ReconcileResult()
+            }
+            return await leader.perform(
+                AttachPlan.changes(of: node, attachments: storage.attachments.values("node:\(node.name)")))
         }
     }
 
@@ -74,6 +84,9 @@ struct AttachLoop: ControllerArea {
         storage.volumes.onChange { [volumes] key, _, new in if new?["spec", "csi"] != nil { volumes.enqueue(key) } }
         storage.attachments.onChange { [volumes] _, old, new in
             if let name = (new ?? old)?["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
+            if old?["status", "attached"] == true, new?["status", "attached"] != true {
+                volumes.enqueue(Self.nodePrefix + (old?["spec", "nodeName"]?.string ?? ""))
+            }
         }
         storage.claims.onChange { [self] _, old, new in
             if old?["spec", "volumeName"] != new?["spec", "volumeName"] { enqueue(new ?? old) }
@@ -85,9 +98,12 @@ struct AttachLoop: ControllerArea {
         }
         caches.nodes.onChange { [self] key, old, new in
             silent.withLock { $0.observe(new, as: key, now: MonotonicClock.milliseconds) }
-            guard old?.uid != new?.uid else { return }
+            let (before, after) = (Set(old?.attachedVolumes ?? []), Set(new?.attachedVolumes ?? []))
+            if !after.isSubset(of: before) { volumes.enqueue(Self.nodePrefix + key) }
             // Pods of a missing Node get no attachment; they need one when the Node is registered again.
-            for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }
+            if old?.uid != new?.uid { for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) } }
+            // A volume that has left the list may have to return.
+            guard old?.uid != new?.uid || !before.isSubset(of: after) else { return }
             for attachment in storage.attachments.values("node:\(key)") {
                 if let name = attachment["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
             }

@@ -87,6 +87,31 @@ package enum AttachPlan {
     }
 }
 
+extension AttachPlan {
+    private static let namePrefix = "kubernetes.io/csi/"
+
+    /// Removes the CSI volumes from a Node's `volumesAttached` that no VolumeAttachment shows as attached. Others may
+    /// delete an attachment, and its PersistentVolume too. `attachments` are those of the node.
+    package static func changes(of node: NodeView, attachments: [JSON]) -> [Change] {
+        let attached = Set(attachments.filter { $0["status", "attached"] == true }.map(\.name))
+        let kept = node.attachedVolumes.filter { name in
+            let parts = name.dropFirst(namePrefix.count).split(separator: "^", maxSplits: 1).map(String.init)
+            guard name.hasPrefix(namePrefix), parts.count == 2 else { return true }
+            return attached.contains(AttachedVolume.attachment(driver: parts[0], handle: parts[1], node: node.name))
+        }
+        return kept == node.attachedVolumes ? [] : [patchVolumesAttached(kept, node.target, at: node.resourceVersion)]
+    }
+
+    /// Patches the Node's `volumesAttached`. The patch fails if the Node has changed since it was read.
+    fileprivate static func patchVolumesAttached(_ names: [String], _ node: Target, at version: String) -> Change {
+        let patch: JSON = [
+            "metadata": ["resourceVersion": .string(version)],
+            "status": ["volumesAttached": AttachedVolume.attachedField(names)]
+        ]
+        return .patch(.nodes, node, subresource: "status", .merge, patch)
+    }
+}
+
 /// Plans the changes for the attachments of one volume.
 private struct AttachmentPlanner {
     var inputs: AttachInputs
@@ -128,13 +153,8 @@ private struct AttachmentPlanner {
             + podEvents(nodeName, "SuccessfulAttachVolume", text)
     }
 
-    /// Patches the Node's `volumesAttached`. The patch fails if the Node has changed since it was read.
     private func patchVolumesAttached(_ names: [String], _ node: JSON) -> Change {
-        let patch: JSON = [
-            "metadata": ["resourceVersion": .string(node.resourceVersion)],
-            "status": ["volumesAttached": AttachedVolume.attachedField(names)]
-        ]
-        return .patch(.nodes, Target(node), subresource: "status", .merge, patch)
+        AttachPlan.patchVolumesAttached(names, Target(node), at: node.resourceVersion)
     }
 
     /// Detaches in two steps: first removes the volume from the Node's status, then lets the driver detach it. Does

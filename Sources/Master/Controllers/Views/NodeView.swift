@@ -72,6 +72,8 @@ package final class NodeView: Sendable {
     package let kubeletVersion: String
     let isStock: Bool
     package let traits: Set<WorkerTrait>
+    /// The names in `status.volumesAttached`.
+    let attachedVolumes: [String]
     /// The allocatable CPUs.
     let cpus: Double
     /// The value of `cacheTimeAnnotation`.
@@ -105,6 +107,7 @@ package final class NodeView: Sendable {
         kubeletVersion = json["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
         isStock = json.isStockNode
         traits = WorkerTrait.declared(by: json)
+        attachedVolumes = AttachedVolume.attached(to: json)
         cpus = Quantity(json["status", "allocatable", "cpu"])?.double ?? 0
         cacheSeconds = json["metadata", "annotations", Self.cacheTimeAnnotation]?.string.flatMap { Int($0) }
     }
