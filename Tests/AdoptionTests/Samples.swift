@@ -29,7 +29,11 @@ struct Seeded: RandomNumberGenerator {
 enum Samples {
     static let pki: String = "/etc/kubernetes/pki"
     private static let standardFlags: [KubeadmComponent: [String]] = [
-        .etcd: ["--name=a", "--data-dir=/etc/kubernetes/data", "--initial-advertise-peer-urls=https://10.0.0.1:2380"],
+        .etcd: [
+            "--name=a", "--data-dir=/etc/kubernetes/data", "--initial-advertise-peer-urls=https://10.0.0.1:2380",
+            "--listen-client-urls=https://127.0.0.1:2379,https://10.0.0.1:2379",
+            "--listen-peer-urls=https://10.0.0.1:2380"
+        ],
         .apiServer: [
             "--advertise-address=10.0.0.1", "--allow-privileged=true", "--etcd-servers=https://127.0.0.1:2379",
             "--kubelet-preferred-address-types=InternalIP,Hostname", "--client-ca-file=\(pki)/ca.crt",

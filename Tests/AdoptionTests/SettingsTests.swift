@@ -5,7 +5,12 @@ import Testing
 @Suite struct AdoptedSettingsTests {
     @Test func `kubeadm's defaults give a master without a network of its own and with Kubernetes' timings`() throws {
         let settings: MasterSettings = try Samples.settings()
-        #expect(settings.verdict == Verdict())
+        #expect(settings.verdict.refusals == [])
+        #expect(
+            settings.verdict.notes == [
+                "port 2379 of etcd was open on 127.0.0.1 and 10.0.0.1 only; a master opens it on all addresses",
+                "port 2380 of etcd was open on 10.0.0.1 only; a master opens it on all addresses"
+            ])
         #expect(settings.machine == ControlMachine(name: "a", address: "10.0.0.1"))
         #expect(settings.flags.contains("--no-proxy") && settings.value("controllers") == nil)
         #expect(settings.value("default-unreachable-toleration-seconds") == "300")
@@ -18,6 +23,19 @@ import Testing
     func `a flag that Tern cannot honour is refused by its name`(_ flag: String) throws {
         let refusals: [String] = try Samples.settings([.apiServer: [flag]]).verdict.refusals
         #expect(refusals.count == 1 && refusals[0].hasPrefix("kube-apiserver \(flag): "))
+    }
+
+    @Test func `the check names exactly the ports that open on further addresses`() throws {
+        func opened(_ flags: [KubeadmComponent: [String]]) throws -> [Substring] {
+            try Samples.settings(flags).verdict.notes.filter { $0.contains("a master opens") }
+                .map { $0.split(separator: " ")[1] }
+        }
+        let (own, loopback) = (["--bind-address=10.0.0.1"], ["--bind-address=127.0.0.1"])
+        #expect(try opened([.apiServer: own, .scheduler: own]) == [])
+        #expect(try opened([.apiServer: ["--bind-address=10.0.0.2"]]) == ["2379", "2380"])
+        let wide = ["--listen-client-urls=https://0.0.0.0:2379", "--listen-peer-urls=https://[::]:2380"]
+        #expect(try opened([.etcd: wide, .scheduler: own, .controllerManager: loopback]) == ["10259"])
+        #expect(try opened([.etcd: wide, .controllerManager: own]) == ["10257"])
     }
 
     @Test func `a file's path in the container becomes its path on the machine`() throws {

@@ -46,6 +46,7 @@ package struct MasterSettings: Sendable {
             case .scheduler: keepClosed("scheduler-port", pod)
             }
         }
+        for pod in pods { noteWiderPorts(of: pod) }
         for (name, standard) in Self.kubernetesDefaults where value(name) == nil { add(name, standard) }
     }
 
@@ -123,6 +124,31 @@ package struct MasterSettings: Sendable {
         add(port, "0")
         verdict.notes.append(
             "the port of \(pod.component.rawValue) was on loopback only, and closes; --\(port) opens it")
+    }
+
+    /// Notes each port that the master serves on an address on which this component did not listen.
+    private mutating func noteWiderPorts(of pod: StaticPod) {
+        let everywhere = ["0.0.0.0", "::"]
+        func hosts(_ flag: String) -> [String] {
+            (pod[flag] ?? "http://localhost:0").split(separator: ",").map { url in
+                let address = url.split(separator: "/").last ?? ""
+                return address[..<(address.lastIndex(of: ":") ?? address.endIndex)].filter { !"[]".contains($0) }
+            }
+        }
+        let bound = [pod["bind-address"] ?? everywhere[0]]
+        let ports: [(number: Int, hosts: [String])] =
+            switch pod.component {
+            case .etcd: [(2379, hosts("listen-client-urls")), (2380, hosts("listen-peer-urls"))]
+            case .controllerManager: value("controller-manager-port") == nil ? [(10257, bound)] : []
+            case .scheduler: value("scheduler-port") == nil ? [(10259, bound)] : []
+            case .apiServer: []
+            }
+        let address = value("bind-address") ?? everywhere[0]
+        for port in ports where Set(port.hosts).isDisjoint(with: everywhere + [address]) {
+            verdict.notes.append(
+                "port \(port.number) of \(pod.component.rawValue) was open on \(port.hosts.joined(separator: " and ")) "
+                    + "only; a master opens it on \(everywhere.contains(address) ? "all addresses" : address)")
+        }
     }
 
     /// A master's key is ECDSA, whereas kubeadm's is RSA, so each allowed suite brings its twin.
