@@ -25,8 +25,9 @@ final class InstalledCluster {
         Shell.remove(folder)
     }
 
+    /// The command on the machines' network. Programs in `bin` of the folder come before the machine's.
     func inside(_ command: String) -> String {
-        "nsenter -t \(process) -n -m env KUBECONFIG=\(folder)/1/etc/kubeconfig \(command)"
+        "nsenter -t \(process) -n -m env KUBECONFIG=\(folder)/1/etc/kubeconfig PATH=\(folder)/bin:\"$PATH\" \(command)"
     }
 
     /// What a command prints on the machines' network.

@@ -49,9 +49,6 @@ struct RestoredCopyTests {
         let remote = "far:\(folder)/far --rclone-config \(folder)/rclone"
         let enabled = cluster.tern(1, "offsite enable \(remote) --recipient $(age-keygen -y \(folder)/key) @")
         try #require(enabled.contains("read it back"), "\(enabled)")
-        // The first backup was made before the settings were stored.
-        let saved = cluster.tern(1, "offsite run @")
-        try #require(saved.contains("read it back"), "\(saved)")
         _ = Shell.run("cd \(folder); rm audit.yaml; sed -i 's/$/ /' key")
         return "\(remote) --identity-file \(folder)/key"
     }

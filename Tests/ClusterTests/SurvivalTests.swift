@@ -1,6 +1,7 @@
 // `tern offsite` and `tern drill` on masters without systemd. `make test-install WHAT=survival` has them on machines.
 import TestSupport
 import Testing
+import Worker
 
 @Suite(
     .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),
@@ -40,6 +41,35 @@ struct SurvivalTests {
         #expect(output.contains("7 struck") && output.hasSuffix("The drill passed.\n"), "\(output)")
         #expect((1...3).map(cluster.log).joined().ranges(of: "master started").count == 7)
         #expect(!cluster.run("kubectl get jobs,configmaps -n kube-system").contains("tern-drill"))
+    }
+
+    @Test func `a token that rclone renews is kept for the next run, also by a trial or a failed backup`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let folder = cluster.folder
+        let rclone = try #require(Shell.find("rclone"))
+        // As with Box, each token works once, and rclone writes its successor into the configuration.
+        let provider = """
+            #!/bin/sh
+            file=$(printf '%s\\n' "$@" | grep 'rclone.conf$'); token=$(cat \(folder)/token)
+            grep -qx "token = $token" "$file" || { echo invalid_grant; exit 1; }
+            echo "secret$$" >\(folder)/token; sed -i "s/^token = .*/token = secret$$/" "$file"
+            [ ! -e \(folder)/down ] && exec \(rclone) "$@"
+
+            """
+        _ = Shell.run("cd \(folder); mkdir bin; echo first >token; age-keygen -o key")
+        try Files.write(provider, to: "\(folder)/bin/rclone", mode: 0o755)
+        try Files.write("[far]\ntype = local\ntoken = first\n", to: "\(folder)/rclone")
+        _ = try found(cluster)
+        let remote = "far:\(folder)/far --rclone-config \(folder)/rclone"
+        let enabled = cluster.tern(1, "offsite enable \(remote) --recipient $(age-keygen -y \(folder)/key) @")
+        try #require(enabled.contains("read it back"), "\(enabled)")
+        _ = Shell.run("touch \(folder)/down")
+        #expect(cluster.tern(1, "offsite run @").contains("rclone copyto"))
+        _ = Shell.run("rm \(folder)/down")
+        let saved = cluster.tern(1, "offsite run @")
+        #expect(saved.contains("read it back"), "\(saved)")
+        #expect(Shell.run("grep -rl 'token = secret' \(folder)/1/data/store") == "[exit 1]\n")
     }
 
     @Test func `the leader sends backups away, a failure shows, and the private key alone restores`() throws {

@@ -4,6 +4,10 @@ import API
 
 package struct OffsiteSettings: Hashable, Sendable {
     package static let key: String = "/tern/offsite/settings"
+    /// Holds new settings while their first backup is made, so that this backup contains them.
+    package static let proposalKey: String = "/tern/offsite/proposal"
+    /// Each `renewalKey` begins so.
+    package static let renewalPrefix: String = "/tern/offsite/renewed/"
 
     /// A folder as rclone names it.
     package var remote: String
@@ -36,6 +40,10 @@ package struct OffsiteSettings: Hashable, Sendable {
 
 extension OffsiteSettings {
     private static let sealedPrefix: String = "tern:sealed:"
+
+    /// Holds these settings after rclone has renewed a token in `rcloneConfiguration`. They themselves stay unchanged,
+    /// because a change would make every master repeat its trial.
+    package var renewalKey: String { Self.renewalPrefix + NameHash.hex(rcloneConfiguration) }
 
     package var isSealed: Bool { rcloneConfiguration.hasPrefix(Self.sealedPrefix) }
 

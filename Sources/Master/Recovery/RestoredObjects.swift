@@ -47,6 +47,16 @@ package struct RestoredObjects {
             ?? ControlPlaneNames()
     }
 
+    /// The first backup with new offsite settings has them only as a proposal. This makes them the settings.
+    package mutating func acceptOffsiteProposal() {
+        guard let proposal = records.get(Key(OffsiteSettings.proposalKey)) else { return }
+        _ = records.remove(proposal.key)
+        records.put(
+            KeyValue(
+                key: Key(OffsiteSettings.key), value: proposal.value, createRevision: revision, modRevision: revision,
+                version: 1))
+    }
+
     package func offsiteFolder() throws -> String {
         try tree(OffsiteSettings.key).map(OffsiteSettings.init)?.remote ?? ""
     }

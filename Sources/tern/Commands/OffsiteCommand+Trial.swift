@@ -17,12 +17,11 @@ extension OffsiteCommand {
         @OptionGroup var master: OffsiteMaster
 
         func run() async throws {
-            let settings: OffsiteSettings = try await master.opened(
-                OffsiteSettings(try JSON.parse(try Files.read("/dev/stdin"))))
-            let scratch: OpenFile = try master.lockScratch()
-            defer { withExtendedLifetime(scratch) {} }
-            let folder: String = try master.prepare(settings, scratch)
-            defer { master.removeWork(folder) }
+            let settings: OffsiteSettings = OffsiteSettings(try JSON.parse(try Files.read("/dev/stdin")))
+            try await master.withWorkFolder(settings, try master.lockScratch()) { try send(with: settings, in: $0) }
+        }
+
+        private func send(with settings: OffsiteSettings, in folder: String) throws {
             let remote: OffsiteRemote = try OffsiteRemote(
                 configuration: "\(folder)/rclone.conf", scratch: folder, secondsMax: Self.stepSecondsMax)
             let path: String = OffsiteRemote.path("trial-of-\(name)\(OffsiteName.suffix)", in: settings.remote)

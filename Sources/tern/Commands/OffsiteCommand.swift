@@ -64,6 +64,8 @@ struct OffsiteCommand: ParsableCommand {
                 throw CommandFailure("this cluster was restored. If it replaces the original: tern offsite resume")
             }
             let scratch: OpenFile = try master.lockScratch()
+            // An interrupted `enable` leaves its proposal, which a restore of this backup would take for the settings.
+            try await master.write(OffsiteSettings.proposalKey, .none)
             do { try await master.backUp(settings, scratch) } catch {
                 do { try await record(error) } catch { printError("cannot record the failure: \(error)") }
                 throw error
@@ -93,8 +95,12 @@ struct OffsiteCommand: ParsableCommand {
         @OptionGroup var master: OffsiteMaster
 
         func run() async throws {
-            for key in [OffsiteSettings.key, OffsiteResult.key] { try await master.write(key, .none) }
-            try await master.removeAll(below: OffsiteRequest.prefix)
+            for key in [OffsiteSettings.key, OffsiteSettings.proposalKey, OffsiteResult.key] {
+                try await master.write(key, .none)
+            }
+            for prefix in [OffsiteRequest.prefix, OffsiteSettings.renewalPrefix] {
+                try await master.removeAll(below: prefix)
+            }
             printLine("offsite backups are off")
         }
     }
@@ -118,12 +124,12 @@ struct OffsiteMaster: ParsableArguments {
     }
 
     private func sealed(_ settings: OffsiteSettings) async throws -> OffsiteSettings {
-        guard endpoint == nil, let client = try client() else { return settings }
+        guard let client = try client() else { return settings }
         defer { Task { await client.shutdown() } }
         return try settings.sealed(with: try await SettingsKey.findOrCreate(through: client))
     }
 
-    func opened(_ settings: OffsiteSettings) async throws -> OffsiteSettings {
+    private func opened(_ settings: OffsiteSettings) async throws -> OffsiteSettings {
         guard settings.isSealed else { return settings }
         guard let client = try client() else {
             throw CommandFailure("the credentials are encrypted: run this on a master")
@@ -155,11 +161,25 @@ struct OffsiteMaster: ParsableArguments {
     /// Stores the settings for this cluster, if they pass the trials of the masters' services and a backup works.
     func adopt(_ given: OffsiteSettings) async throws {
         try await requireNoOriginal(using: given.remote)
-        var settings: OffsiteSettings = try await sealed(given)
-        settings.cluster = try await read(OffsiteSettings.key).cluster
-        try await requireTrials(settings)
-        try await backUp(settings, try lockScratch())
+        var settings: OffsiteSettings = endpoint == nil ? try await sealed(given) : given
+        let former: (value: JSON?, cluster: String) = try await read(OffsiteSettings.key)
+        settings.cluster = former.cluster
+        let formerRenewal: String? = former.value.map { OffsiteSettings($0).renewalKey }
+        do {
+            try await requireTrials(settings)
+            let scratch: OpenFile = try lockScratch()
+            try await write(OffsiteSettings.proposalKey, settings.tree)
+            try await backUp(settings, scratch)
+        } catch {
+            do {
+                try await write(OffsiteSettings.proposalKey, .none)
+                if settings.renewalKey != formerRenewal { try await write(settings.renewalKey, .none) }
+            } catch { printError("cannot remove the new settings from the store: \(error)") }
+            throw error
+        }
         try await write(OffsiteSettings.key, settings.tree)
+        try await write(OffsiteSettings.proposalKey, .none)
+        if let formerRenewal, formerRenewal != settings.renewalKey { try await write(formerRenewal, .none) }
         printLine("The leading master makes the next ones at '\(settings.schedule)', and keeps \(settings.keep).")
     }
 
@@ -172,22 +192,42 @@ struct OffsiteMaster: ParsableArguments {
         return OpenFile(descriptor, path)
     }
 
-    /// Returns an empty folder with rclone's configuration, which the caller passes to `removeWork`.
-    func prepare(_ settings: OffsiteSettings, _ scratch: OpenFile) throws -> String {
-        let folder: String = "\(scratch.path)/work"
-        try Files.removeTree(folder)
-        try Files.makeDirectory(folder, mode: 0o700)
-        try Files.write(settings.rcloneConfiguration, to: "\(folder)/rclone.conf", mode: 0o600)
-        return folder
-    }
-
-    func removeWork(_ folder: String) { do { try Files.removeTree(folder) } catch { printError("\(error)") } }
-
-    func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
+    /// Runs `body` with an empty folder that has `rclone.conf`, and removes the folder. rclone writes renewed tokens
+    /// into that file, and some providers then refuse earlier ones. So a changed file is stored, also after a failure.
+    func withWorkFolder(
+        _ settings: OffsiteSettings, _ scratch: OpenFile, _ body: (String) async throws -> Void
+    ) async throws {
         // The lock ends with `scratch`, and the master's trial must not begin in the same folder before.
         defer { withExtendedLifetime(scratch) {} }
-        let folder: String = try prepare(try await opened(settings), scratch)
-        defer { removeWork(folder) }
+        // This also waits for a leader.
+        var current: OffsiteSettings = try await opened(settings)
+        let renewed: JSON? = try await read(settings.renewalKey).value
+        if let renewed { current = try await opened(OffsiteSettings(renewed)) }
+        let folder: String = "\(scratch.path)/work", file: String = "\(folder)/rclone.conf"
+        try Files.removeTree(folder)
+        try Files.makeDirectory(folder, mode: 0o700)
+        defer { do { try Files.removeTree(folder) } catch { printError("\(error)") } }
+        try Files.write(current.rcloneConfiguration, to: file, mode: 0o600)
+        func keepRenewal() async throws {
+            var changed: OffsiteSettings = current
+            changed.rcloneConfiguration = try Files.text(file)
+            guard changed != current else { return }
+            if settings.isSealed { changed = try await sealed(changed) }
+            // If another master has renewed the token meanwhile, its token stays.
+            _ = try await write(settings.renewalKey, changed.tree, ifUnchanged: [settings.renewalKey: renewed])
+        }
+        do { try await body(folder) } catch {
+            do { try await keepRenewal() } catch { printError("cannot store rclone's renewed token: \(error)") }
+            throw error
+        }
+        try await keepRenewal()
+    }
+
+    func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
+        try await withWorkFolder(settings, scratch) { try await backUp(settings, in: $0) }
+    }
+
+    private func backUp(_ settings: OffsiteSettings, in folder: String) async throws {
         let remote: OffsiteRemote = try OffsiteRemote(configuration: "\(folder)/rclone.conf", scratch: folder)
         var result: OffsiteResult = OffsiteResult([:])
         result.succeededAt = Int64(Timestamp.nowSeconds())

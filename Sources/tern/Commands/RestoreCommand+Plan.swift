@@ -24,6 +24,7 @@ extension RestoreCommand {
         var kept: MachineConfig? = MachineConfig()
         var store: NewStore
         var isCopy: Bool = false
+        var hasOffsiteSettings: Bool = false
         /// The addresses at which the original cluster answers.
         var answering: [String] = []
         /// The lines for the operator.
@@ -80,6 +81,7 @@ extension RestoreCommand {
     private func decideSuccession(_ plan: inout Plan) async throws {
         var objects: RestoredObjects = RestoredObjects(
             plan.store.records, revision: plan.store.revision, keys: plan.keys)
+        objects.acceptOffsiteProposal()
         let peers: [EtcdURL] = try Self.masters(of: plan.contents).map(\.peer)
         let ownHosts: [String?] = [
             plan.settings["--advertise-address"], try machine.settings(.master).flatMap { InitialMember.host(of: $0) }
@@ -103,8 +105,9 @@ extension RestoreCommand {
             }
         } else {
             try objects.becomeCopy(of: original)
-            plan.store.records = objects.records
         }
+        plan.store.records = objects.records
+        plan.hasOffsiteSettings = !original.offsiteFolder.isEmpty
         plan.isCopy = try objects.original() != nil
     }
 

@@ -97,8 +97,10 @@ struct RestoreCommand: AsyncParsableCommand {
         let isStarted = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
         if !isStarted { printLine("Start the master as root:\n  \(machine.manualStartCommand(.master))") }
         printLine("When it is ready, 'tern init' prints the commands for the other masters: add --replace to them.")
-        if identityFile != nil, !plan.isCopy {
+        if plan.hasOffsiteSettings, !plan.isCopy {
             printLine("If this cluster replaces the lost one for good: tern offsite resume")
+        } else if identityFile != nil, !plan.isCopy {
+            printLine("This backup has no offsite settings. For further backups, repeat 'tern offsite enable'.")
         }
     }
 
