@@ -2,6 +2,7 @@
 import json
 import re
 import tomllib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -25,11 +26,13 @@ class Case:
     command: str = ""
     within: str = "null"
     when: str = ""
+    changes: str = ""
 
     @property
     def arguments(self) -> tuple[str, Difference, str, frozenset[Circumstance]]:
         aspect, _, place = self.signature.partition(": ")
-        difference = Difference(Aspect(aspect), place, self.tern, self.kubernetes, json.loads(self.within))
+        difference = Difference(Aspect(aspect), place, self.tern, self.kubernetes, json.loads(self.within),
+                                tuple(self.changes.split()))
         return self.kind, difference, self.command, frozenset([Circumstance(self.when)] if self.when else [])
 
 
@@ -45,6 +48,8 @@ class Accepted:
     command: str = ""
     within: str = ""
     apart_from: str = ""
+    lower_by: Sequence[int] = ()
+    changes: str = ""
     when: str = ""
     wakes: str = ""
 
@@ -59,10 +64,21 @@ class Accepted:
             return False
         pairs = [(self.signature, difference.signature), (self.kind, kind), (self.tern, difference.ours),
                  (self.kubernetes, difference.theirs), (self.command, command)]
-        if not all(re.search(pattern, words) for pattern, words in pairs):
+        if not all(re.search(pattern, words) for pattern, words in pairs) or not self._explains(difference):
             return False
         rests = {re.sub(self.apart_from, "", side) for side in (difference.ours, difference.theirs)}
         return (not self.apart_from or len(rests) == 1) and bool(re.search(self.within, text(difference.within)))
+
+    def _explains(self, difference: Difference) -> bool:
+        """Whether the entry accounts for Tern's value. Without a word about values it covers only their absence."""
+        if not all(re.search(self.changes, place) for place in difference.changes):
+            return False
+        if self.lower_by:
+            sides = (difference.ours, difference.theirs)
+            return all(map(str.isdigit, sides)) and int(sides[1]) - int(sides[0]) in self.lower_by
+        has_value = (difference.aspect == Aspect.OBJECT and difference.ours != ABSENT
+                     and not difference.place.startswith("order of "))
+        return not has_value or bool(self.tern or self.apart_from or self.wakes)
 
 
 def _entry(example: JSON, near: JSON, **patterns: str) -> Accepted:

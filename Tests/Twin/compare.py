@@ -34,13 +34,15 @@ class Outcome:
 class Difference:
     """`place` has no indices, names or values, so that the same fault has the same place in every walk.
 
-    `within` is the reference's object in which the difference lies.
+    `within` is the reference's object in which the difference lies. `changes` are the places that Tern has changed in
+    an update which the reference refuses.
     """
     aspect: Aspect
     place: str
     ours: str
     theirs: str
     within: JSON = field(default=None, compare=False)
+    changes: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def signature(self) -> str:
@@ -62,7 +64,7 @@ def _differences(ours: Outcome, theirs: Outcome) -> list[Difference]:
     if mine.code != other.code:
         refusal = max(mine, other, key=lambda answer: (_is_refusal(answer), answer.code))
         place = f"{mine.code}, not {other.code}: {_gist(refusal.body)}"
-        return [Difference(Aspect.STATUS, place, _summary(mine), _summary(other))]
+        return [Difference(Aspect.STATUS, place, _summary(mine), _summary(other), changes=_changes(ours, theirs))]
     found = list(_objects(ours.stored, theirs.stored))
     if get(mine.body, "kind") == get(other.body, "kind") == "Status":
         found += _statuses(mine.body, other.body)
@@ -74,6 +76,15 @@ def _differences(ours: Outcome, theirs: Outcome) -> list[Difference]:
         found.append(Difference(Aspect.WRITE, said[0], *said))
     found += _sets(Aspect.WARNINGS, list(mine.warnings), list(other.warnings))
     return sorted(found, key=lambda difference: list(Aspect).index(difference.aspect))
+
+
+def _changes(ours: Outcome, theirs: Outcome) -> tuple[str, ...]:
+    if _is_refusal(ours.answer) or not _is_refusal(theirs.answer) or theirs.stored is None:
+        return ()
+    # A dry run shows its result only in the answer.
+    result = ours.answer.body if get(ours.answer.body, "kind") == get(theirs.stored, "kind") else ours.stored
+    found = nodes(Aspect.OBJECT, content(result), content(theirs.stored), "")
+    return tuple(each.place.split(" ")[-1] for each in found)
 
 
 def content(document: JSON) -> JSON:

@@ -1,5 +1,6 @@
 """Tests that the twin's two lists excuse what they are meant for, and nothing near it."""
 import unittest
+from dataclasses import replace
 from random import Random
 
 import accepted
@@ -7,6 +8,7 @@ import obstacles
 import pods
 from client import Answer
 from compare import Outcome, differences
+from tree import JSON
 
 ENTRIES = accepted.read()
 
@@ -21,6 +23,24 @@ class Differences(unittest.TestCase):
         for entry in ENTRIES:
             with self.subTest(entry.reason):
                 self.assertEqual([each.reason for each in ENTRIES if each.matches(*entry.near.arguments)], [])
+
+    def test_no_entry_excuses_a_planted_value_in_an_object(self) -> None:
+        for entry in ENTRIES:
+            if entry.example.signature.startswith("object: ") and " order of " not in entry.example.signature:
+                for value in ('"Nonsense"', '{"Nonsense":true}', '["Nonsense"]', "-7"):
+                    with self.subTest(entry.reason, value=value):
+                        planted = replace(entry.example, tern=value).arguments
+                        self.assertEqual([each.reason for each in ENTRIES if each.covers(*planted)], [])
+
+    def test_an_update_that_only_tern_takes_is_excused_only_for_the_named_fields(self) -> None:
+        def job(container: JSON) -> JSON:
+            return {"kind": "Job", "spec": {"suspend": True, "template": {"spec": {"containers": [container]}}}}
+
+        refusal = Answer(422, {"kind": "Status", "message": "spec.template: Invalid value: {}: field is immutable"})
+        for container, is_excused in [({"image": "a", "resources": {"limits": {}}}, True), ({"image": "b"}, False)]:
+            [found] = differences(Outcome(Answer(200, job(container)), job(container), True),
+                                  Outcome(refusal, job({"image": "a"}), False))
+            self.assertEqual(any(entry.covers("Job", found) for entry in ENTRIES), is_excused)
 
     def test_a_near_case_changes_at_most_two_facts_of_its_example(self) -> None:
         for entry in ENTRIES:
