@@ -101,10 +101,24 @@ package final class RemoteCommandBridge: Sendable {
             return state.status
         }
         guard let status else { return }
-        let outcome = version.hasStatus ? status : Self.message(of: status)
+        let outcome = status.readableBytes > 0 ? Self.outcome(status, in: version) : Self.cutOutcome(in: version)
         if outcome.readableBytes > 0 { channels.send(outcome, on: Channel.error) }
         channels.socket.close()
         session.close()
+    }
+
+    /// What the error channel carries if the session has ended without the command's result. Clients take an empty
+    /// error channel for a success.
+    package static func cutOutcome(in version: RemoteCommandProtocol) -> ByteBuffer {
+        let status: JSON = [
+            "metadata": [:], "status": "Failure", "reason": "InternalError", "code": 500,
+            "message": "the connection to the container was lost before the command had ended"
+        ]
+        return outcome(ByteBuffer(bytes: status.serialized()), in: version)
+    }
+
+    private static func outcome(_ status: ByteBuffer, in version: RemoteCommandProtocol) -> ByteBuffer {
+        version.hasStatus ? status : message(of: status)
     }
 
     /// Converts a Status for the v1 protocols, which send nothing for a success and only the message for a failure.

@@ -8,8 +8,7 @@ package enum SPDYTunnel {
     /// Copies bytes in both directions without translation: the WebSocket messages carry the SPDY stream.
     package static func join(_ socket: WebSocketConnection, _ runtime: RawConnection) {
         socket.onClose { _ in runtime.close() }
-        runtime.onClose { socket.close() }
-        runtime.onInputClosed { socket.close() }
+        runtime.onInputClosed { runtime.isCut ? socket.close(code: WebSocketConnection.internalError) : socket.close() }
         socket.onMessage { bytes, _ in
             runtime.send(bytes)
             guard !runtime.isWritable else { return }

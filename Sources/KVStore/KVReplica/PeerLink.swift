@@ -58,7 +58,7 @@ final class PeerLink: @unchecked Sendable {
     func hasSameAddress(as other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     /// Connects, unless a connection exists or is being made. `TCP_USER_TIMEOUT` ends the connection if sent data stays
-    /// unacknowledged for 5 s.
+    /// unacknowledged for 5 s. That also hits a peer that reads nothing, but a running member always reads.
     func dial() {
         guard !isClosed, !isDialling, channel == nil else { return }
         guard !configuration.cut.isActive else { return dialLater() }

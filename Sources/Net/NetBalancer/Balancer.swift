@@ -106,6 +106,9 @@ package final class Balancer: Sendable {
             let bootstrap = ServerBootstrap(group: listenGroup)
                 .serverChannelOption(.backlog, value: 1024)
                 .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+                .serverChannelInitializer { channel in
+                    channel.eventLoop.makeCompletedFuture(withResultOf: channel.pauseAfterFailedAccepts)
+                }
                 .childChannelOption(.autoRead, value: false)
                 .childChannelOption(.allowRemoteHalfClosure, value: true)
                 .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -279,6 +282,8 @@ private final class SpliceHandler: ChannelInboundHandler, Sendable {
         self.onRead = onRead
     }
 
+    func handlerAdded(context: ChannelHandlerContext) { PeerWatch.start(on: context.channel) }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         onRead?()
         partner.write(unwrapInboundIn(data), promise: nil)
@@ -293,12 +298,22 @@ private final class SpliceHandler: ChannelInboundHandler, Sendable {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case ChannelEvent.inputClosed? = event as? ChannelEvent { partner.close(mode: .output, promise: nil) }
+        if case ChannelEvent.inputClosed? = event as? ChannelEvent { closePartner(.output) }
         context.fireUserInboundEventTriggered(event)
     }
 
     /// Closes the partner here and not in `channelInactive`, which a channel that never became active does not get.
-    func handlerRemoved(context: ChannelHandlerContext) { partner.close(promise: nil) }
+    func handlerRemoved(context: ChannelHandlerContext) { closePartner(.all) }
+
+    /// Ends the partner's output after the bytes that it still holds, which a close would drop. Until a full close the
+    /// partner reads on, because a peer that cannot write might never read.
+    private func closePartner(_ mode: CloseMode) {
+        if mode == .all { partner.setOption(.autoRead, value: true).whenFailure { _ in } }
+        partner.writeAndFlush(ByteBuffer()).whenComplete { [partner] _ in
+            partner.close(mode: .output, promise: nil)
+            if mode == .all { partner.whenDelivered { partner.close(promise: nil) } }
+        }
+    }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 }

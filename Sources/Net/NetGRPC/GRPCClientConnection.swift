@@ -202,6 +202,8 @@ final class GRPCPinger: ChannelInboundHandler {
     private let configuration: GRPCChannelConfiguration
     private var openStreams = 0
     private var awaitsPingAck = false
+    /// Whether anything has arrived since the timer last fired. The answer to a PING waits behind earlier data.
+    private var isHeard = false
     private var timer: Scheduled<Void>?
 
     init(connection: GRPCClientConnection, configuration: GRPCChannelConfiguration) {
@@ -229,13 +231,19 @@ final class GRPCPinger: ChannelInboundHandler {
 
     private func timerFired(_ context: ChannelHandlerContext) {
         timer = nil
-        if awaitsPingAck { return closeAtOnce(context) }
+        let wasHeard = exchange(&isHeard, with: false)
+        if awaitsPingAck { return wasHeard ? schedule(context, configuration.pingTimeout) : closeAtOnce(context) }
         guard openStreams > 0 else { return }
         awaitsPingAck = true
         // The payload is arbitrary: any acknowledgement counts.
         let frame = HTTP2Frame(streamID: .rootStream, payload: .ping(HTTP2PingData(withInteger: 7), ack: false))
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
         schedule(context, configuration.pingTimeout)
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        isHeard = true
+        context.fireChannelReadComplete()
     }
 
     /// Closes without the TLS closing handshake, which a dead peer would not answer.

@@ -67,9 +67,6 @@ package final class GRPCServer: Sendable {
     /// The limit on the bytes of one connection that the socket has not accepted. Above it, the client's requests are
     /// not read.
     static let unsentBytesMax = 1 << 20
-    /// The kernel probes an idle client: first after `idle` seconds, then every `interval` seconds, and closes the
-    /// connection after `probes` probes without an answer.
-    private static let keepAliveSeconds: (idle: Int, interval: Int, probes: Int) = (30, 10, 3)
 
     private struct State {
         var listener: (any Channel)?
@@ -95,17 +92,21 @@ package final class GRPCServer: Sendable {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture(withResultOf: channel.pauseAfterFailedAccepts)
+            }
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: Self.unsentBytesMax))
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     guard self.admit(channel) else { throw ChannelError.ioOnClosedChannel }
+                    PeerWatch.start(on: channel)
                     try self.configure(channel)
                 }
             }
         let listener: any Channel
         switch configuration.address {
         case .tcp(let host, let port):
-            listener = try await withKeepAlive(bootstrap).childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(
+            listener = try await bootstrap.childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(
                 host: host, port: port
             ).get()
         case .unix(let path):
@@ -113,14 +114,6 @@ package final class GRPCServer: Sendable {
         }
         state.withLock { $0.listener = listener }
         return listener.localAddress?.port ?? 0
-    }
-
-    private func withKeepAlive(_ bootstrap: ServerBootstrap) -> ServerBootstrap {
-        bootstrap
-            .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepAliveSeconds.idle)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Self.keepAliveSeconds.interval)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: Self.keepAliveSeconds.probes)
     }
 
     private func admit(_ channel: any Channel) -> Bool {

@@ -30,6 +30,8 @@ package final class HTTP2Connection: ChannelDuplexHandler {
     var pendingSenders: [(sender: any HTTP2Sender, bytes: Int)] = []
     /// The streams that have waiting bytes and an open window. They take turns, one frame each.
     var sendQueue = CircularBuffer<HTTP2Stream>(initialCapacity: 2)
+    /// Whether a paced stream was open since the last `idle` event. Its last bytes may wait after it has closed.
+    var hasPacedStream = false
     private(set) var isWritable = true
     /// The size of the last write, as an estimate for the next one.
     private(set) var lastWriteBytes = 0
@@ -104,11 +106,11 @@ package final class HTTP2Connection: ChannelDuplexHandler {
     }
 
     /// Resets each stream that has sent none of its waiting bytes since the previous call. Closes the connection if the
-    /// socket has taken nothing in that time.
+    /// socket has taken nothing in that time. Paced streams and their connections are spared.
     package func resetStalledStreams() {
-        if isStalling { return close() }
+        if isStalling && !hasPacedStream { return close() }
         isStalling = unsentWrites > 0
-        for stream in Array(streams.values) where stream.waitingBytes > 0 {
+        for stream in Array(streams.values) where stream.waitingBytes > 0 && !stream.isPaced {
             if stream.isStalling { stream.reset(.cancel) } else { stream.isStalling = true }
         }
     }
@@ -191,7 +193,7 @@ package final class HTTP2Connection: ChannelDuplexHandler {
 
     private func reportIdle() {
         guard isBusy, streams.isEmpty, unsentWrites == 0, output.readableBytes == 0 else { return }
-        isBusy = false
+        (isBusy, hasPacedStream) = (false, false)
         service.handle(.idle)
     }
 

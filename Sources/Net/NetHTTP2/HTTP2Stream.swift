@@ -36,12 +36,19 @@ package final class HTTP2Stream {
     var isInSendQueue = false
     /// Whether bytes waited at the last check for stalled streams, and none were sent since.
     var isStalling = false
+    private(set) var isPaced = false
 
     init(_ id: UInt32, _ connection: HTTP2Connection) {
         self.id = id
         self.connection = connection
         sendWindow = connection.peer.window
         receiveWindow = HTTP2ReceiveWindow(available: connection.settings.streamWindowBytes)
+    }
+
+    /// Exempts the stream from `resetStalledStreams`, because its producer waits for the client.
+    package func markPaced() {
+        isPaced = true
+        connection?.hasPacedStream = true
     }
 
     /// The bytes of the response that wait for a flow-control window or for the socket.

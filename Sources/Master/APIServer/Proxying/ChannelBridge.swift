@@ -13,9 +13,9 @@ enum ChannelBridge {
     /// The client subprotocols for port-forwarding over channels; "" stands for a client that offers none.
     static let portForwardProtocols = ["v4.channel.k8s.io", "v4.base64.channel.k8s.io", ""]
 
-    /// WebSocket close codes (RFC 6455 §7.4.1). `abnormalClosure` is only reported locally, and must never be sent.
+    /// A WebSocket close code (RFC 6455 §7.4.1) that is only reported locally, and must never be sent.
     private static let abnormalClosure: UInt16 = 1006
-    static let internalError: UInt16 = 1011
+    static let internalError = WebSocketConnection.internalError
 
     /// Joins a client's command session to the kubelet's.
     /// `codec` encodes the channels as the client's subprotocol demands.
@@ -81,7 +81,8 @@ enum ChannelBridge {
             errors.finishSending()
             relay(errors, to: client, codec, UInt8(2 * index + 1), kubelet)
             relay(data, to: client, codec, UInt8(2 * index), kubelet)
-            for stream in [errors, data] { stream.onEnd { openStreams.decrement() } }
+            errors.onEnd { openStreams.decrement() }
+            data.onEnd { if data.isCut { client.close(code: internalError) } else { openStreams.decrement() } }
             streams.append(data)
         }
         let dataStreams = streams

@@ -121,7 +121,12 @@ struct KubeletDialer: Sendable {
         }
         let recordEnd = exchange.observer.streamStarted(exchange)
         kubelet.onClose { recordEnd() }
-        exchange.response.join(kubelet, status: 101, headers: responseHeaders)
+        // Only SPDY has this header. Its older versions send text on the error stream, as v1 does.
+        let version = response.headers.first(name: "x-stream-protocol-version") ?? ""
+        let failure =
+            version.hasSuffix(RemoteCommandProtocol.v1.rawValue)
+            ? RemoteCommandBridge.cutOutcome(in: RemoteCommandProtocol(rawValue: version) ?? .v1) : nil
+        exchange.response.join(kubelet, status: 101, headers: responseHeaders, commandFailure: failure)
     }
 
     /// Runs a command for a client whose channel protocol kubelets do not support.

@@ -15,7 +15,8 @@ enum WatchOutlet: Sendable {
         let response = exchange.response
         let headers = exchange.headers(isProtobuf ? WatchFrame.contentType : "application/json")
         guard response.isWebSocketHandshake else {
-            response.sendHead(status: 200, headers: headers)
+            // Events pile up while the client pauses. It loses nothing by a cut, because it resumes at a revision.
+            response.sendHead(status: 200, headers: headers, isPaced: false)
             return start(.response(response))
         }
         let isUpgraded = Atomic<Bool>(false)

@@ -6,6 +6,7 @@ import NIOPosix
 import NIOSSL
 import NIOTLS
 import NetPKI
+import NetPlaces
 
 /// Where and how to dial; connections of equal keys are interchangeable.
 struct DialKey: Hashable, Sendable {
@@ -70,7 +71,7 @@ struct Dialer: Sendable {
                 let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
                 completion(.failure(.connect("\(target): \(shortMessage(error))", errno: errnoCode(of: error))))
             case .success(let channel):
-                SocketKeepAlive.enable(on: channel)
+                PeerWatch.start(on: channel)
                 awaitHandshake(channel, handshake, key, completion)
             }
         }

@@ -143,6 +143,8 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         isUnanswered = false
+        // The answer to a PING waits behind the data that the server has sent before it.
+        if awaitsPingAck { pingTimer?.start(configuration.pingTimeout) }
         context.fireChannelReadComplete()
     }
 

@@ -9,7 +9,9 @@ enum RawOperation: Sendable {
     case data(ByteBuffer)
     case shutdownOutput
     case close
+    case cut
     case abort
+    case lastWords(ByteBuffer?)
 }
 
 /// One open byte stream.
@@ -20,6 +22,7 @@ package final class RawConnection: Sendable {
         var isScheduled = false
         var isClosed = false
         var isInputClosed = false
+        var isCut = false
         var isPaused = false
         var receive: (@Sendable (ByteBuffer) -> Void)?
         /// Received bytes that were not yet passed to `receive`.
@@ -54,16 +57,24 @@ package final class RawConnection: Sendable {
     /// Half-close: earlier bytes still go out, then the peer reads the end of the stream.
     package func shutdownOutput() { enqueue(.shutdownOutput, bytes: 0) }
 
-    /// Closes once earlier bytes are out (at most five seconds later).
+    /// Closes once the peer has the earlier bytes, however long it pauses. Further input is dropped.
     package func close() { enqueue(.close, bytes: 0) }
 
-    /// Closes now.
+    /// Like `close`, but ends with a reset, because the stream is incomplete.
+    package func cut() { enqueue(.cut, bytes: 0) }
+
+    /// Resets the connection now.
     package func abort() { enqueue(.abort, bytes: 0) }
+
+    /// Sets bytes that are sent before this side ends the stream, also when its server stops; nil takes them back.
+    func setLastWords(_ bytes: ByteBuffer?) { enqueue(.lastWords(bytes), bytes: 0) }
 
     /// The bytes that were sent but that the socket has not accepted yet.
     package var pendingBytes: Int { max(0, pendingByteCount.load(ordering: .relaxed)) }
     package var isWritable: Bool { pendingBytes < Self.highWatermarkBytes }
     package var isClosed: Bool { state.withLock { $0.isClosed } }
+    /// Whether the input has ended by a failure, so that some of it may be missing.
+    package var isCut: Bool { state.withLock { $0.isCut } }
 
     /// Receives the bytes. Reading starts with this call.
     package func onReceive(_ callback: @escaping @Sendable (ByteBuffer) -> Void) {
@@ -141,6 +152,9 @@ extension RawConnection {
         state.withLock { $0.isInputClosed = true }
         deliver()
     }
+
+    /// A failure after the end of the input takes nothing from it.
+    func failed() { state.withLock { if !$0.isInputClosed { $0.isCut = true } } }
 
     /// Delivers waiting bytes while the owner accepts them, then asks for more.
     func deliver() {

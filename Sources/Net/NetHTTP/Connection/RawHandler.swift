@@ -2,20 +2,21 @@
 // interpreting them, and reads only while the owner wants input. Confined to its event loop.
 import NIOCore
 import NIOSSL
+import NetPlaces
 
 final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// How long `close` waits for earlier bytes to go out.
-    static let closeGrace = TimeAmount.seconds(5)
-
     private(set) var connection: RawConnection?
     private var context: ChannelHandlerContext?
     /// Whether NIO asked to read the socket while the owner wanted no input.
     private var isReadDeferred = false
     private var isClosing = false
+    private var isInputClosed = false
+    private var isOutputClosed = false
+    private var lastWords: ByteBuffer?
 
     /// Adds a handler to the end of the pipeline and returns the connection it serves. On the event loop.
     static func install(on channel: any Channel) throws -> RawConnection {
@@ -38,16 +39,19 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
+        // NIO closes the channel when its second direction ends. Any other close that we did not ask for is a failure.
+        if !isClosing && !isOutputClosed { connection?.failed() }
         connection?.closed()
         context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        connection?.received(unwrapInboundIn(data))
+        if !isClosing { connection?.received(unwrapInboundIn(data)) }
     }
 
     func read(context: ChannelHandlerContext) {
-        if connection?.wantsInput ?? true { context.read() } else { isReadDeferred = true }
+        // A peer that cannot get rid of its own bytes might never read ours.
+        if isClosing || connection?.wantsInput ?? true { context.read() } else { isReadDeferred = true }
     }
 
     func readIfNeeded() {
@@ -57,12 +61,26 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .some(.inputClosed) = event as? ChannelEvent { connection?.inputClosed() }
+        if case .some(.inputClosed) = event as? ChannelEvent {
+            isInputClosed = true
+            connection?.inputClosed()
+        }
         context.fireUserInboundEventTriggered(event)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if !isClosing { connection?.failed() }
         context.close(promise: nil)
+    }
+
+    /// A close that the owner has not asked for, as when the server stops, cuts the stream.
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        guard mode == .all else { return context.close(mode: mode, promise: promise) }
+        if !isClosing { connection?.failed() }
+        isClosing = true
+        sendLastWords(context)
+        context.channel.closeFuture.cascade(to: promise)
+        resetConnection(context)
     }
 
     func perform(_ operations: [RawOperation]) {
@@ -74,10 +92,12 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 bytes &+= buffer.readableBytes
                 context.write(wrapOutboundOut(buffer), promise: nil)
             case .shutdownOutput: shutdownOutput(context)
-            case .close: closeGracefully(context)
+            case .close: endAfterDelivery(context) { $0.close(promise: nil) }
+            case .cut: endAfterDelivery(context, resetConnection)
+            case .lastWords(let words): lastWords = words
             case .abort:
                 isClosing = true
-                closeImmediately(context)
+                resetConnection(context)
             }
         }
         flush(context, bytes)
@@ -92,17 +112,32 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func shutdownOutput(_ context: ChannelHandlerContext) {
+        // NIO would close the whole channel, before the peer has everything.
+        if isInputClosed { return endAfterDelivery(context) { $0.close(promise: nil) } }
+        sendLastWords(context)
+        isOutputClosed = true
         let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenSuccess { channel.close(mode: .output, promise: nil) }
     }
 
-    private func closeGracefully(_ context: ChannelHandlerContext) {
+    private func endAfterDelivery(_ context: ChannelHandlerContext, _ end: @escaping (ChannelHandlerContext) -> Void) {
         isClosing = true
-        let channel = context.channel
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
-        let forcedClose = context.eventLoop.scheduleTask(in: Self.closeGrace) { channel.close(promise: nil) }
-        channel.closeFuture.whenComplete { _ in forcedClose.cancel() }
+        sendLastWords(context)
+        readIfNeeded()
+        context.channel.whenDelivered { [self] in if let context = self.context { end(context) } }
     }
+
+    /// Sends them at most once, and flushes.
+    private func sendLastWords(_ context: ChannelHandlerContext) {
+        if let words = lastWords.take(), !isOutputClosed { context.write(wrapOutboundOut(words), promise: nil) }
+        context.flush()
+    }
+}
+
+/// Ends a connection so that its peer sees an error: with a reset, and without the TLS closing handshake.
+func resetConnection(_ context: ChannelHandlerContext) {
+    context.channel.resetOnClose()
+    closeImmediately(context)
 }
 
 /// Closes without the TLS closing handshake, for peers that are dead or not worth waiting for.

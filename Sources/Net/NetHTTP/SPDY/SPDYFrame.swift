@@ -113,6 +113,16 @@ struct SPDYDecoder {
 }
 
 extension ByteBuffer {
+    /// Skips one frame; nil if it is incomplete. Returns the stream of a data frame, and 0 for a control frame.
+    mutating func skipSPDYFrame() -> UInt32? {
+        guard let first: UInt32 = getInteger(at: readerIndex), let second: UInt32 = getInteger(at: readerIndex + 4)
+        else { return nil }
+        let length = FrameLayout.headerBytes + Int(second & FrameLayout.low24Bits)
+        guard readableBytes >= length else { return nil }
+        moveReaderIndex(forwardBy: length)
+        return (first & FrameLayout.controlBit) == 0 ? first : 0
+    }
+
     mutating func writeSPDY(_ frame: SPDYFrame) {
         switch frame {
         case .data(let stream, let isLast, let bytes):

@@ -18,6 +18,7 @@ package final class SPDYStream: Sendable {
         /// Received data that was not yet passed to `receive`.
         var undelivered: [ByteBuffer] = []
         var isInputClosed = false
+        var isCut = false
         var isReset = false
         var hasSentEnd = false
         var endCallbacks: [@Sendable () -> Void] = []
@@ -31,6 +32,9 @@ package final class SPDYStream: Sendable {
         self.id = id
         self.session = session
     }
+
+    /// Whether the connection has ended before the peer ended this stream, so that some of its data may be missing.
+    package var isCut: Bool { state.withLock { $0.isCut } }
 
     /// Sends data. With `isLast`, also closes the sending side of the stream.
     package func send(_ bytes: ByteBuffer, isLast: Bool = false) {
@@ -82,8 +86,9 @@ package final class SPDYStream: Sendable {
     }
 
     /// Ends both directions, because the peer has reset the stream or the connection is gone.
-    func ended() {
+    func ended(withConnection: Bool) {
         state.withLock { state in
+            state.isCut = withConnection && !state.isInputClosed
             state.isInputClosed = true
             state.hasSentEnd = true
         }
@@ -238,7 +243,7 @@ package final class SPDYSession: Sendable {
             discardHeaderBlock(block, stream: id, isLast: false)
             write(.reset(stream: id, status: ResetStatus.refusedStream))
         case .reset(let id, _):
-            stream(id)?.ended()
+            stream(id)?.ended(withConnection: false)
             removeStream(id)
         case .ping(let id):
             // The server's pings have even IDs, and are echoed.
@@ -264,7 +269,7 @@ package final class SPDYSession: Sendable {
             defer { (state.streams, state.closeCallbacks) = ([:], []) }
             return (state.streams.sorted { $0.key < $1.key }.map(\.value), state.closeCallbacks)
         }
-        for stream in streams { stream.ended() }
+        for stream in streams { stream.ended(withConnection: true) }
         for callback in callbacks { callback() }
     }
 }

@@ -19,12 +19,26 @@ extension HTTP1ServerHandler: ResponseSink {
         }
         switch operation {
         case .complete(let response): sendComplete(response, active)
-        case .head(let status, let headers): sendHead(status, headers, active)
+        case .head(let status, let headers, let isPaced):
+            self.isPaced = isPaced
+            sendHead(status, headers, active)
         case .data(let bytes): sendData(bytes, active)
         case .end: sendEnd(active)
-        case .reset: context?.close(promise: nil)
+        case .reset: cut()
         case .upgrade(let status, let headers, let handler): switchToRawBytes(status, headers, handler)
         }
+    }
+
+    /// Closes in the middle of a response. If its end is that of the connection, only a reset shows that it is cut.
+    func cut() {
+        guard let context else { return }
+        if active?.framing == .untilClose { resetConnection(context) } else { context.close(promise: nil) }
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        guard mode == .all, active?.framing == .untilClose else { return context.close(mode: mode, promise: promise) }
+        context.channel.closeFuture.cascade(to: promise)
+        cut()
     }
 
     private func sendComplete(_ response: HTTPServerResponse, _ active: ActiveResponse) {

@@ -3,6 +3,7 @@
 // request ends.
 import NIOCore
 import NIOHTTP1
+import NetPlaces
 
 final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
@@ -79,6 +80,8 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// started.
     var completedWrites = 0
     private var completedWritesAtLastCheck = 0
+    /// Whether the latest response is paced. This outlasts `active`, because the client may still be reading it.
+    var isPaced = false
     /// Whether bytes have arrived since the end of the last request.
     private var hasPartialRequest = false
     /// Whether NIO asked to read the socket while `mayRead` was false.
@@ -149,6 +152,10 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
             incoming?.body?.reportRefusal(.bodyTimedOut)
             refuse(configuration.errorResponse(for: .bodyTimedOut))
         case .serving, .upgraded: break
+        case .idle where context.channel.undeliveredBytes > 0: closeAfterResponse(context)
+        case .lingering:
+            let channel = context.channel
+            channel.whenDelivered(patience: isPaced ? nil : configuration.writeTimeout) { channel.close(promise: nil) }
         default: context.close(promise: nil)
         }
     }
@@ -202,12 +209,9 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelWritabilityChanged()
     }
 
-    /// Closes the connection if no write has completed during the last `writeTimeout`.
+    /// Closes the connection if no write has completed during the last `writeTimeout`, unless the response is paced.
     private func checkForStall() {
-        guard completedWritesAtLastCheck != completedWrites else {
-            context?.close(promise: nil)
-            return
-        }
+        guard isPaced || completedWritesAtLastCheck != completedWrites else { return cut() }
         completedWritesAtLastCheck = completedWrites
         stallTimer?.start(configuration.writeTimeout)
     }
@@ -356,6 +360,7 @@ extension HTTP1ServerHandler {
         // The service has not decided yet; `onDecision` calls this function again.
         if case .request(_, let body?, _, _) = next, body.admission == nil { return }
         queue.removeFirst()
+        isPaced = false
         switch next {
         case .refusal(let response): refuse(response)
         case .request(var request, let body, let keepAlive, let isHTTP10):

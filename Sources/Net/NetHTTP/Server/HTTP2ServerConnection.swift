@@ -4,6 +4,7 @@
 import NIOCore
 import NIOHPACK
 import NetHTTP2
+import NetPlaces
 
 /// Fired into each connection's pipeline when the server stops, or when its clients are to use other connections.
 struct ServerStopping: Sendable {}
@@ -132,7 +133,7 @@ final class HTTP2ServerConnection: HTTP2Service {
         // Deferred, because the connection may be in the middle of a write.
         eventLoop.assumeIsolated().execute { [self] in http2?.close(mode: .output) }
         eventLoop.assumeIsolated().scheduleTask(in: Self.lingerTime) { [self] in
-            if let context { closeImmediately(context) }
+            context?.channel.whenDelivered { [self] in if let context { closeImmediately(context) } }
         }
     }
 }

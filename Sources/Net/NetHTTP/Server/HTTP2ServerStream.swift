@@ -156,7 +156,8 @@ extension HTTP2ServerStream: ResponseSink {
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter) {
         switch (operation, state) {
         case (.complete(let response), .serving): send(response, writer)
-        case (.head(let status, let headers), .serving):
+        case (.head(let status, let headers, let isPaced), .serving):
+            if isPaced { stream.markPaced() }
             state = .streaming
             sendHead(status, headers, length: nil, isLast: false)
         case (.data(let bytes), .streaming) where !isHeadRequest: stream.send(bytes)

@@ -43,9 +43,10 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.complete(response), bytes: response.body.readableBytes)
     }
 
-    /// Begins a streamed response (chunked in HTTP/1.1).
-    package func sendHead(status: Int, headers: [(String, String)]) {
-        enqueue(.head(status: status, headers: headers), bytes: 0)
+    /// Begins a streamed response (chunked in HTTP/1.1). `isPaced` says that the service writes only while the response
+    /// is writable. It then holds little memory, so its client may pause for longer than `writeTimeout`.
+    package func sendHead(status: Int, headers: [(String, String)], isPaced: Bool = true) {
+        enqueue(.head(status: status, headers: headers, isPaced: isPaced), bytes: 0)
     }
 
     /// Appends to a streamed response. Writes are flushed once per event-loop tick. A caller that writes to many

@@ -70,13 +70,16 @@ package final class HTTPServer: Sendable {
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.maxMessagesPerRead, value: 4)
             .serverChannelInitializer { [pendingAccepts] channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(pendingAccepts) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(pendingAccepts)
+                    try channel.pauseAfterFailedAccepts()
+                }
             }
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     defer { self.pendingAccepts.markHandled() }
                     guard self.register(channel) else { throw ChannelError.ioOnClosedChannel }
-                    SocketKeepAlive.enable(on: channel)
+                    PeerWatch.start(on: channel)
                     try ServerPipeline.configure(channel, shared: self.shared)
                 }
             }
@@ -163,24 +166,6 @@ package final class HTTPServer: Sendable {
     private func closeAndWait(_ channel: any Channel) async {
         channel.close(promise: nil)
         await withCheckedContinuation { continuation in channel.closeFuture.whenComplete { _ in continuation.resume() }
-        }
-    }
-}
-
-/// Socket options that detect a dead peer even on an idle connection: after 30 s idle, 3 probes 10 s apart. Sent data
-/// that is unacknowledged for 30 s also ends the connection.
-enum SocketKeepAlive {
-    static func enable(on channel: any Channel) {
-        guard let options = channel.syncOptions, channel.remoteAddress?.protocol != .unix else { return }
-        let settings: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
-            (.init(level: .socket, name: .so_keepalive), 1),
-            (.init(level: .tcp, name: .init(rawValue: 4)), 30),  // TCP_KEEPIDLE, in seconds
-            (.init(level: .tcp, name: .init(rawValue: 5)), 10),  // TCP_KEEPINTVL, in seconds
-            (.init(level: .tcp, name: .init(rawValue: 6)), 3),  // TCP_KEEPCNT
-            (.init(level: .tcp, name: .init(rawValue: 18)), 30_000)  // TCP_USER_TIMEOUT, in milliseconds
-        ]
-        for (option, value) in settings {
-            do { try options.setOption(option, value: value) } catch { return }
         }
     }
 }

@@ -56,7 +56,7 @@ package struct HTTPServerConfiguration: Sendable {
     package var bodyBytesMax = 64 << 20
     /// A separate limit for the bodies that arrive before `HTTPService.admit` has identified their client.
     package var unadmittedBodyBytesMax = 4 << 20
-    /// A client that reads nothing of its response for this long is disconnected.
+    /// A client that reads nothing of its response for this long is disconnected, unless the response is paced.
     package var writeTimeout: TimeAmount = .seconds(60)
     /// The limit on the concurrent HTTP/2 streams of one connection.
     package var streamsMax = 1000

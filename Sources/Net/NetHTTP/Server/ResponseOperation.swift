@@ -4,7 +4,7 @@ import NIOCore
 
 enum ResponseOperation: Sendable {
     case complete(HTTPServerResponse)
-    case head(status: Int, headers: [(String, String)])
+    case head(status: Int, headers: [(String, String)], isPaced: Bool)
     case data(ByteBuffer)
     case end
     /// Aborts the response.
@@ -16,7 +16,7 @@ enum ResponseOperation: Sendable {
     var status: Int? {
         switch self {
         case .complete(let response): response.status
-        case .head(let status, _), .upgrade(let status, _, _): status
+        case .head(let status, _, _), .upgrade(let status, _, _): status
         case .data, .end, .reset: nil
         }
     }

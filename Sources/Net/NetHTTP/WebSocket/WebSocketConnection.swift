@@ -33,6 +33,8 @@ package final class WebSocketConnection: Sendable {
 
     /// The size limit of a received message. A larger one closes the connection with code 1009 (too big).
     package static let messageBytesMax = 4 << 20
+    /// The close code for a stream that is incomplete because its source has failed.
+    package static let internalError: UInt16 = 1011
     /// How long the peer has to answer our close frame.
     static let closeGrace = TimeAmount.seconds(5)
 
@@ -58,8 +60,8 @@ package final class WebSocketConnection: Sendable {
     package func send(utf8: ByteBuffer) { send(.text, utf8) }
     package func ping() { send(.ping, ByteBuffer()) }
 
-    /// Begins the closing handshake, by default with 1000 (normal). Disconnects after `closeGrace` if there is no
-    /// reply.
+    /// Begins the closing handshake, by default with 1000 (normal). Without a reply in `closeGrace`, it disconnects
+    /// as soon as the peer has everything.
     package func close(code: UInt16 = 1000) {
         let isFirstCall = state.withLock { state -> Bool in
             defer { state.isClosing = true }

@@ -69,7 +69,11 @@ final class PortForwardBridge: Sendable {
             return count == 0
         }
         guard isLast else { return }
-        socket.close()
+        if pairs.contains(where: \.data.isCut) {
+            socket.close(code: WebSocketConnection.internalError)
+        } else {
+            socket.close()
+        }
         session.close()
     }
 }
