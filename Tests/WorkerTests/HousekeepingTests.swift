@@ -174,6 +174,20 @@ struct ImageCollectionTests {
         }
     }
 
+    @Test func `the image that was used longest ago goes first, also after a restart`() async throws {
+        try await inScratch { directory in
+            let runtime = runtime()
+            for (id, usedAt) in [("used", 1000), ("older", 2000), ("old", 3000)] {
+                try PulledImages(rootDirectory: directory).add(id)
+                try Subprocess.run(["touch", "-d", "@\(usedAt)", "\(directory)/pulled-images/\(id)"])
+            }
+            try await collect(in: directory, runtime, pulled: []) { _ in Disk(totalBytes: 100, freeBytes: 50) }
+            runtime.state.withLock { $0.containers = [] }
+            try await collect(in: directory, runtime, pulled: []) { _ in Disk(totalBytes: 100, freeBytes: 5) }
+            #expect(runtime.state.withLock { $0.removedImages } == ["older", "old", "used"])
+        }
+    }
+
     @Test func `an image that a pod's volume shows is in use`() async throws {
         try await inScratch { directory in
             let runtime = runtime()

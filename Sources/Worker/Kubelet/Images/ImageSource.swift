@@ -84,6 +84,7 @@ package final class ImageSource: Sendable {
             recordEvent(
                 Self.normal, "Pulled",
                 "Container image \"\(name)\" already present on machine and can be accessed by the pod")
+            recordUse(present.id)
             return present
         }
         if policy == "Never" {
@@ -146,6 +147,7 @@ package final class ImageSource: Sendable {
                 "Successfully pulled image \"\(name)\" in \(Self.formatDuration(result.duration)) "
                     + "(\(totalTime) including waiting). Image size: \(image.sizeBytes) bytes."
             )
+            recordUse(image.id)
             return image
         }
     }
@@ -332,6 +334,18 @@ extension ImageSource {
 
     /// Whether this kubelet pulled the image. Only such images may be garbage-collected.
     package func wasPulledHere(_ id: String) -> Bool { pulled.withLock { $0.contains(id) } }
+
+    func recordUse(_ id: String) {
+        updateRecords(onFailure: "failed to record the use of an image") { records throws(FileError) in
+            try records.recordUse(id)
+        }
+    }
+
+    /// Sorts images by their last use, the oldest first. Those whose last use is unknown come last.
+    func sortedByLastUse(_ images: [Image]) -> [Image] {
+        let dated = pulled.withLock { records in images.map { (image: $0, use: records.lastUse($0.id) ?? .infinity) } }
+        return dated.sorted { $0.use < $1.use }.map(\.image)
+    }
 
     /// Scans for removable images. `body` gets a function that removes one, unless a container has started to need it.
     package func collect(

@@ -1,6 +1,8 @@
 // Records on disk which images this kubelet pulled, and which pods may use them. Only these images may be
 // garbage-collected. There is one file per image in `<root>/pulled-images`; files from earlier versions are empty.
+// The time of a file's last change is that of its image's last use.
 import API
+import Glibc
 import Pods
 import System
 
@@ -29,7 +31,7 @@ package struct PulledImages: Sendable {
         try Files.write(access.json.serialized(), to: path(id), mode: 0o600, isDurable: true)
     }
 
-    package func contains(_ id: String) -> Bool { Files.exists(path(id)) }
+    package func contains(_ id: String) -> Bool { Files.status(path(id)) != nil }
 
     /// The record of which credentials may use an image; nil if it was not pulled here. A malformed record allows no
     /// pod.
@@ -39,6 +41,18 @@ package struct PulledImages: Sendable {
         let bytes = try Files.read(path, limit: Self.bytesMax)
         if bytes.isEmpty { return .open }
         do throws(JSONError) { return ImageAccess(json: try JSON.parse(bytes)) } catch { return ImageAccess() }
+    }
+
+    /// Records that the image is in use now. An image that was not pulled here has no record, and gets none.
+    package func recordUse(_ id: String) throws(FileError) {
+        guard utimes(path(id), nil) == 0 || errno == ENOENT else { throw FileError("utimes", path(id)) }
+    }
+
+    /// When the image was last pulled or used, in seconds since 1970; nil if that is unknown.
+    package func lastUse(_ id: String) -> Double? {
+        var status = stat()
+        guard stat(path(id), &status) == 0 else { return nil }
+        return Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9
     }
 
     package func remove(_ id: String) throws(FileError) { try Files.remove(path(id)) }
@@ -51,7 +65,7 @@ package struct PulledImages: Sendable {
         try Files.makeDirectory(markerDirectory, isDurable: true)
         let hash = String(FNV.hash(name.utf8), radix: 16)
         var (path, number) = ("\(markerDirectory)/\(hash)", 1)
-        while Files.exists(path) {
+        while Files.status(path) != nil {
             path = "\(markerDirectory)/\(hash)-\(number)"
             number += 1
         }

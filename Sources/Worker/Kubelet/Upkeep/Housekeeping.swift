@@ -60,10 +60,15 @@ package final class Housekeeping: Sendable {
     // MARK: images
 
     /// If the image disk's usage has reached the high threshold, removes unused images until it is down to the low one.
+    /// It also records which images are in use, because a container may run for long after its start.
     package func collectImages(disk: @Sendable (String) -> Disk? = Disk.read) async {
         let configuration = executor.configuration
         let limits = configuration.limits
         do throws(RuntimeError) {
+            let used = try await usedImages()
+            for image in try await executor.runtime.images() where isUsed(image, used) {
+                executor.images.recordUse(image.id)
+            }
             let mountpoint =
                 try await executor.runtime.imageFilesystems().first?.mountpoint ?? configuration.rootDirectory
             guard let usage = disk(mountpoint), usage.usedPercent >= limits.imageGCHighPercent else { return }
@@ -81,12 +86,14 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Removes unused images for as long as more space is needed. Returns whether it removed any.
+    /// Removes unused images for as long as more space is needed, first those that were used longest ago. Returns
+    /// whether it removed any.
     private func removeImages(while needsSpace: () -> Bool) async throws(RuntimeError) -> Bool {
         var hasRemovedAny = false
         try await executor.images.collect { remove throws(RuntimeError) in
             let used = try await usedImages()
-            for image in try await executor.runtime.images() where isUnused(image, used) {
+            let unused = try await executor.runtime.images().filter { isRemovable($0, used) }
+            for image in executor.images.sortedByLastUse(unused) {
                 guard needsSpace() else { return }
                 if try await remove(image) { hasRemovedAny = true }
             }
@@ -108,9 +115,12 @@ package final class Housekeeping: Sendable {
         return used
     }
 
-    private func isUnused(_ image: Image, _ used: Set<String>) -> Bool {
-        let names = [image.id] + image.tags + image.digests
-        return !image.isPinned && executor.images.wasPulledHere(image.id) && !names.contains { used.contains($0) }
+    private func isUsed(_ image: Image, _ used: Set<String>) -> Bool {
+        !used.isDisjoint(with: [image.id] + image.tags + image.digests)
+    }
+
+    private func isRemovable(_ image: Image, _ used: Set<String>) -> Bool {
+        !image.isPinned && executor.images.wasPulledHere(image.id) && !isUsed(image, used)
             && !image.tags.contains(executor.configuration.sandboxImage)
     }
 
