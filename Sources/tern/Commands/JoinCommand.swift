@@ -119,11 +119,8 @@ struct JoinCommand: AsyncParsableCommand {
         let directory = "\(machine.dataDir)/worker"
         let kubeletSettings = try KubeletSettings(flags)
         for warning in kubeletSettings.warnings { printError("warning: \(warning)") }
-        let missing = WorkerPrerequisites.missingPackages(
+        try WorkerPrerequisites.require(
             hasExternalRuntime: kubeletSettings.arguments.contains { $0.hasPrefix("--container-runtime-endpoint") })
-        guard missing.isEmpty else {
-            throw CommandFailure("a worker needs more programs: apt-get install \(missing.joined(separator: " "))")
-        }
         var join = NodeJoin(
             node: name, address: address, servers: backends, token: token, authorityHash: caHash,
             files: NodeFiles(dataDirectory: directory))

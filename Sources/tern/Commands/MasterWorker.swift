@@ -40,12 +40,7 @@ struct MasterWorker {
 }
 
 extension MachineServices {
-    func requireWorkerPrerequisites() throws {
-        let missing = WorkerPrerequisites.missingPackages()
-        guard missing.isEmpty else {
-            throw CommandFailure("a worker needs more programs: apt-get install \(missing.joined(separator: " "))")
-        }
-    }
+    func requireWorkerPrerequisites() throws { try WorkerPrerequisites.require() }
 
     /// Makes this master's machine a worker too, with a service of its own. It is idempotent. `options` are flags of
     /// `tern worker`, separated by spaces.

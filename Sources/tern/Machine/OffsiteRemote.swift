@@ -19,7 +19,7 @@ struct OffsiteRemote {
 
     static func requirePrograms() throws {
         guard ["age", "rclone"].allSatisfy({ Subprocess.find($0) != nil }) else {
-            throw CommandFailure("offsite backups need two programs: apt-get install age rclone")
+            throw CommandFailure("offsite backups need two programs: \(PackageAdvice.install(["age", "rclone"]))")
         }
     }
 

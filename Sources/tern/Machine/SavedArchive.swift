@@ -26,7 +26,8 @@ struct SavedArchive {
         }
         // `unpacker.source` is the Debian package that contains the decompression program.
         guard Subprocess.find(unpacker.command[0]) != nil else {
-            throw CommandFailure("\(file): \(unpacker.command[0]) is missing: apt-get install \(unpacker.source)")
+            throw CommandFailure(
+                "\(file): \(unpacker.command[0]) is missing: \(PackageAdvice.install([unpacker.source]))")
         }
         // Uses /var/tmp, because /tmp is often a tmpfs and too small for a large archive.
         let uncompressedFile = "/var/tmp/tern-images-\(getpid())-\(UInt32.random(in: 0 ... .max)).tar"

@@ -34,9 +34,18 @@ enum WorkerPrerequisites {
         return prerequisites
     }
 
-    /// The Debian packages that must still be installed, without duplicates. With `hasExternalRuntime`, the worker uses
-    /// an external container runtime and needs no containerd of its own.
-    static func missingPackages(hasExternalRuntime: Bool = false) -> [String] {
+    /// Throws if pods could not run on this machine. With `hasExternalRuntime`, the worker uses an external container
+    /// runtime and needs no containerd of its own.
+    static func require(hasExternalRuntime: Bool = false) throws {
+        let missing = missingPackages(hasExternalRuntime: hasExternalRuntime)
+        guard missing.isEmpty else {
+            throw CommandFailure("a worker needs more programs: \(PackageAdvice.install(missing))")
+        }
+        if let lack = try CgroupControllers().lack { throw CommandFailure("cgroups: \(lack.trouble): \(lack.remedy)") }
+    }
+
+    /// The Debian packages that must still be installed, without duplicates.
+    private static func missingPackages(hasExternalRuntime: Bool) -> [String] {
         var missing: [String] = []
         for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
             if prerequisite.isInstalled || missing.contains(prerequisite.debianPackage) { continue }
@@ -51,17 +60,16 @@ enum WorkerPrerequisites {
             findings.append(
                 prerequisite.isInstalled
                     ? Finding(prerequisite.subject)
-                    : Finding(prerequisite.subject, "missing", remedy: "apt-get install \(prerequisite.debianPackage)"))
+                    : Finding(
+                        prerequisite.subject, "missing", remedy: PackageAdvice.install([prerequisite.debianPackage])))
         }
         let filesystems = Files.exists("/proc/filesystems") ? try Files.text("/proc/filesystems") : ""
         findings.append(
             filesystems.contains("overlay")
                 ? Finding("overlay file system")
                 : Finding("overlay file system", "missing", remedy: "modprobe overlay"))
-        let hasCgroups = Files.exists("/sys/fs/cgroup/cgroup.controllers") || Files.exists("/sys/fs/cgroup/memory")
-        findings.append(
-            hasCgroups
-                ? Finding("cgroups") : Finding("cgroups", "missing", remedy: "mount -t cgroup2 none /sys/fs/cgroup"))
+        let lack = try CgroupControllers().lack
+        findings.append(lack.map { Finding("cgroups", $0.trouble, remedy: $0.remedy) } ?? Finding("cgroups"))
         return findings
     }
 }
