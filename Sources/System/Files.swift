@@ -15,6 +15,8 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     package var isMissing: Bool { code == ENOENT || code == ENOTDIR }
+    /// Whether the call has failed for want of descriptors or memory, which says nothing about the file.
+    package var isShortage: Bool { [EMFILE, ENFILE, ENOMEM, ENOBUFS].contains(code) }
     package var description: String { "\(operation) \(path): \(String(cString: strerror(code)))" }
 }
 
@@ -60,7 +62,19 @@ package enum Files {
         String(decoding: path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed(), as: UTF8.self)
     }
 
-    package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+    /// False only if the path is certainly missing. A path that we may not look at, or whose disk fails, counts as
+    /// present, so that the next use of it reports the cause.
+    package static func exists(_ path: String) -> Bool {
+        access(path, F_OK) == 0 || ![ENOENT, ENOTDIR, ENAMETOOLONG, ELOOP].contains(errno)
+    }
+
+    /// Whether this process can open no further file or socket now.
+    package static var lacksDescriptors: Bool {
+        let probe = open("/", O_RDONLY | O_CLOEXEC)
+        guard probe >= 0 else { return FileError("open", "/").isShortage }
+        close(probe)
+        return false
+    }
 
     /// The status of the file at a path, links followed; nil when there is none.
     package static func status(_ path: String) -> FileStatus? { FileStatus(path, follows: true) }
@@ -149,7 +163,16 @@ package enum Files {
         return names.sorted()
     }
 
-    /// The names in a directory; empty if it is missing or cannot be read.
+    /// The names in a directory; empty if it is missing.
+    package static func listIfPresent(_ path: String) throws(FileError) -> [String] {
+        do throws(FileError) { return try list(path) } catch {
+            guard error.isMissing else { throw error }
+            return []
+        }
+    }
+
+    /// The names in a directory; empty if it is missing or cannot be read. Use `listIfPresent` where an empty list
+    /// would make the caller act.
     package static func names(in path: String) -> [String] {
         do throws(FileError) { return try list(path) } catch { return [] }
     }

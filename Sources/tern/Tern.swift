@@ -4,7 +4,9 @@ import API
 import ArgumentParser
 import Glibc
 import KVEtcd
+import NetPKI
 import Operations
+import System
 
 @main
 struct Tern: AsyncParsableCommand {
@@ -51,7 +53,22 @@ struct Tern: AsyncParsableCommand {
                 arguments.insert(contentsOf: try RunningConfig.begin(role, own: Array(arguments.dropFirst())), at: 1)
             }
         } catch { exit(withError: error) }
-        await main(arguments)
+        do {
+            var command = try await asyncParseAsRoot(arguments)
+            if var asynchronous = command as? any AsyncParsableCommand {
+                try await asynchronous.run()
+            } else {
+                try command.run()
+            }
+        } catch { exit(withError: withAdviceOnRights(error, arguments.first ?? "")) }
+    }
+
+    /// Adds the remedy to the error for a file that this user may not read. A master has a user of its own.
+    private static func withAdviceOnRights(_ error: any Error, _ command: String) -> any Error {
+        var code = (error as? FileError)?.code
+        if case .file(_, let number)? = error as? PKIError { code = number }
+        guard code == EACCES, geteuid() != 0, command != MasterCommand.configuration.commandName else { return error }
+        return CommandFailure("\(error): run this with sudo")
     }
 
     /// Throws for an unknown command, and suggests the one that was probably meant.

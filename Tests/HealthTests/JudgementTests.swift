@@ -161,6 +161,8 @@ struct JudgementTests {
         #expect(room("0::/a/b\n") == 150)
         #expect(room("4:memory:/\n0::/a/b\n") == 5_120_000)
         files["/sys/fs/cgroup/memory/memory.limit_in_bytes"] = "10\n"
+        #expect(room("4:memory:/\n0::/a/b\n") == 5_120_000, "without its page cache, a cgroup's room is unknown")
+        files["/sys/fs/cgroup/memory/memory.stat"] = "total_inactive_file 0\n"
         #expect(room("4:memory:/\n0::/a/b\n") == 3)
         files = [:]
         #expect(room("") == nil)

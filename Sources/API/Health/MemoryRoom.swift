@@ -36,9 +36,9 @@ package enum MemoryRoom {
         let version: Version = groups.first == first.mount ? first : second
         let rooms: [Int64] = groups.compactMap { (group: String) -> Int64? in
             guard let limit = read("\(group)/\(version.limit)").flatMap(number), limit < limitMax,
-                let usage = read("\(group)/\(version.usage)").flatMap(number)
+                let usage = read("\(group)/\(version.usage)").flatMap(number),
+                let statistics = read("\(group)/memory.stat")
             else { return nil }
-            let statistics: String = read("\(group)/memory.stat") ?? ""
             let cached: Int64 = version.cached.reduce(0) { $0 &+ (figure($1, in: statistics) ?? 0) }
             return max(0, limit &- usage &+ cached)
         }

@@ -38,7 +38,7 @@ package final class DataDirectory: Sendable {
 
     /// Syncs a directory, which makes the names of its files durable.
     static func sync(_ path: String) throws(DiskError) {
-        let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let descriptor = openPatiently(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .errno(path) }
         defer { close(descriptor) }
         guard fsync(descriptor) == 0 else { throw .errno(path) }
@@ -67,11 +67,11 @@ package final class DataDirectory: Sendable {
     /// A marker file that exists from a start with an empty disk until the member has caught up. Such a member may have
     /// lost an earlier disk.
     private var newbornPath: String { path + "/newborn" }
-    var mayHaveLostItsDisk: Bool { access(newbornPath, F_OK) == 0 }
+    var mayHaveLostItsDisk: Bool { access(newbornPath, F_OK) == 0 || errno != ENOENT }
 
     /// Creates the marker file of a member that started with an empty disk. Call it before the log has any entry.
     func createNewbornMarker() throws(DiskError) {
-        let descriptor = open(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        let descriptor = openPatiently(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newbornPath) }
         close(descriptor)
         try Self.sync(path)

@@ -125,7 +125,7 @@ final class LogFolder: LogMedium {
 
     private func openSegment(_ number: UInt64) throws(DiskError) -> LogSegment {
         let file = segmentPath(number)
-        let descriptor = Glibc.open(file, O_RDWR | O_CLOEXEC)
+        let descriptor = openPatiently(file, O_RDWR | O_CLOEXEC)
         guard descriptor >= 0 else { throw .failed("\(file): errno \(errno)") }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .failed("\(file): errno \(errno)") }
@@ -170,7 +170,7 @@ final class LogFolder: LogMedium {
 
     /// Creates, writes and syncs a file, and removes it if writing fails. The directory is not synced.
     private func createFile(_ file: String, _ write: (Int32) throws(DiskError) -> Void) throws(DiskError) {
-        let descriptor = Glibc.open(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        let descriptor = openPatiently(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LogSegment.error(file) }
         defer { close(descriptor) }
         do throws(DiskError) { try write(descriptor) } catch {
@@ -203,7 +203,7 @@ final class LogFolder: LogMedium {
     }
 
     func syncDirectory() throws(DiskError) {
-        let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let descriptor = openPatiently(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .failed("\(path): errno \(errno)") }
         defer { close(descriptor) }
         guard fsync(descriptor) == 0 else { throw .failed("\(path): fsync: errno \(errno)") }

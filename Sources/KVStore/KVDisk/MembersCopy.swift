@@ -84,7 +84,7 @@ struct MembersFile: MembersMedium {
 
     func write(_ bytes: [UInt8]) throws(DiskError) {
         let newPath = path + ".new"
-        let descriptor = open(newPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        let descriptor = openPatiently(newPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newPath) }
         let count = Glibc.write(descriptor, bytes, bytes.count)
         let isSynced = count == bytes.count && fsync(descriptor) == 0

@@ -9,7 +9,7 @@ import System
 package enum ForkMark {
     static let fileName: String = "forked"
 
-    package static func isPresent(in directory: String) -> Bool { Files.exists("\(directory)/\(fileName)") }
+    package static func isPresent(in directory: String) -> Bool { Files.status("\(directory)/\(fileName)") != nil }
 
     static func write(_ evidence: String, in directory: String) throws(FileError) {
         try Files.write(evidence + "\n", to: "\(directory)/\(fileName)", mode: 0o600, isDurable: true)

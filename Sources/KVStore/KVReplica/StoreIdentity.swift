@@ -71,7 +71,7 @@ package struct StoreIdentity: Hashable, Sendable {
 
     /// Whether the directory contains a state database or a member list.
     package static func hasData(_ directory: String) -> Bool {
-        ["state.sqlite", "members"].contains { access("\(directory)/\($0)", F_OK) == 0 }
+        ["state.sqlite", "members"].contains { Files.exists("\(directory)/\($0)") }
     }
 
     /// Writes the identity durably. If `making` is given, that closure creates the directory's data, and the directory

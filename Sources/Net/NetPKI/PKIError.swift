@@ -1,5 +1,6 @@
 // The error type of the PKI module: why a certificate, key, request or token was refused. It must never contain key
 // material.
+import Glibc
 
 /// Why a certificate, a key, a request or a token was refused.
 package enum PKIError: Error, Equatable, CustomStringConvertible {
@@ -16,7 +17,7 @@ package enum PKIError: Error, Equatable, CustomStringConvertible {
             .unsupported(let what):
             return what
         case .file(let path, let errno):
-            return "\(path): errno \(errno)"
+            return "\(path): \(String(cString: strerror(errno)))"
         }
     }
 }

@@ -24,7 +24,8 @@ package enum PrivateFile {
         }
     }
 
-    package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+    /// False only if the file is certainly missing; see `Files.exists`.
+    package static func exists(_ path: String) -> Bool { Files.exists(path) }
 
     package static func write(_ text: String, to path: String, mode: UInt32 = 0o600) throws(PKIError) {
         do throws(FileError) { try Files.write(text, to: path, mode: mode_t(mode), isDurable: true) } catch {

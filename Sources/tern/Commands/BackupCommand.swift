@@ -42,7 +42,7 @@ struct BackupCommand: AsyncParsableCommand {
         try Files.makeDirectory(directory, mode: 0o700)
         let name = BackupName(UnixTime.text(Int64(Timestamp.nowSeconds() * 1000)))
         let file = "\(directory)/\(name.file)"
-        guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
+        guard Files.status(file) == nil else { throw CommandFailure("\(file) exists already") }
 
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
         let development: String? = try await layout?.storeURL()

@@ -132,7 +132,7 @@ struct EncryptionCommand: ParsableCommand {
 
         func run() throws {
             let file = try options.configurationPath()
-            guard !PrivateFile.exists(file) else { throw CommandFailure("\(file) exists already: encryption is on") }
+            guard Files.status(file) == nil else { throw CommandFailure("\(file) exists already: encryption is on") }
             try KeyFile.make(in: try options.identityDirectory())
             printLine("made \(file)")
             printLine("Copy it to the same place on the other masters, then restart all masters, one after the other.")

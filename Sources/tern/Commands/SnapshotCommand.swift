@@ -25,7 +25,7 @@ struct SnapshotCommand: AsyncParsableCommand {
         @Option(help: "Instead of an endpoint: the data directory of a stopped member.") var dataDir: String?
 
         func run() async throws {
-            guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
+            guard Files.status(file) == nil else { throw CommandFailure("\(file) exists already") }
             if let dataDir {
                 try PartialFile.write(file) { descriptor in
                     try SnapshotWriter(try StoppedStore(dataDir).export()).writeWithDigest(to: descriptor)

@@ -153,7 +153,7 @@ struct Layout {
     static func current() throws -> Layout {
         var folder = currentDirectory()
         while !folder.isEmpty {
-            if Files.exists("\(folder)/.tern") || Files.exists("\(folder)/Package.swift") {
+            if [".tern", "Package.swift"].contains(where: { Files.status("\(folder)/\($0)") != nil }) {
                 return try Layout(baseDirectory: folder)
             }
             folder = String(folder[..<(folder.lastIndex(of: "/") ?? folder.startIndex)])

@@ -85,9 +85,12 @@ extension PodExecutor {
     private func checkMemoryUsage(
         _ updates: [ContainerResize], _ group: String, limit: Int64
     ) throws(ConfigurationError) {
+        func measure(_ read: () throws -> Int64?) throws(ConfigurationError) -> Int64? {
+            do { return try read() } catch { throw ConfigurationError("the memory usage is unknown: \(error)") }
+        }
         var problems: [String] = []
-        if configuration.makesPodCgroups, limit > 0, limit < (cgroups.memoryLimit(group) ?? .max),
-            let used = cgroups.usage(group)?.memoryBytes, used >= limit
+        if configuration.makesPodCgroups, limit > 0, try limit < measure({ try cgroups.memoryLimit(group) }) ?? .max,
+            let used = try measure({ try cgroups.usage(group)?.memoryBytes }), used >= limit
         {
             problems.append("attempting to set pod memory limit (\(limit)) below current usage (\(used))")
         }
@@ -95,7 +98,8 @@ extension PodExecutor {
             let limit = update.resources.memoryLimitBytes
             let oldLimit = update.before?.memoryLimitBytes ?? 0
             guard limit > 0, oldLimit <= 0 || limit < oldLimit,
-                let used = cgroups.usage(cgroups.group(of: update.id, in: group))?.memoryBytes, used >= limit
+                let used = try measure({ try cgroups.usage(cgroups.group(of: update.id, in: group))?.memoryBytes }),
+                used >= limit
             else { continue }
             problems.append(
                 "attempting to set container \"\(update.name)\" memory limit (\(limit)) below current usage (\(used))")

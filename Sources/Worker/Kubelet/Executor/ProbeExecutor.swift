@@ -111,7 +111,7 @@ package struct ProbeExecutor: Sendable {
             try await http.connectRaw(endpoint, timeout: .seconds(seconds)).close()
             return .success
         } catch {
-            return .failure("dial tcp \(Self.authority(host, port)): \(error.reason)")
+            return error.result("dial tcp \(Self.authority(host, port)): \(error.reason)")
         }
     }
 
@@ -148,7 +148,7 @@ package struct ProbeExecutor: Sendable {
                 }
                 (endpoint, path) = next
             } catch {
-                return .failure(Self.failureMessage(error, endpoint, path))
+                return error.result(Self.failureMessage(error, endpoint, path))
             }
         }
         return .failure("Get \"\(path)\": stopped after \(Self.redirectsMax) redirects")
@@ -223,7 +223,9 @@ package struct ProbeExecutor: Sendable {
             let name = status == notServing ? "NOT_SERVING" : "UNKNOWN"
             result = status == serving ? .success : .failure("service unhealthy (responded with \"\(name)\")")
         } catch {
-            result = .failure("error: rpc failed: \(error)")
+            // A gRPC status does not carry the cause of a failed connection.
+            result = ProbeResult(
+                verdict: Files.lacksDescriptors ? .unknown : .failure, message: "error: rpc failed: \(error)")
         }
         await channel.close()
         return result
@@ -231,6 +233,14 @@ package struct ProbeExecutor: Sendable {
 }
 
 extension HTTPClientError {
+    /// A connection that this process could not even try says nothing about the container.
+    fileprivate func result(_ message: String) -> ProbeResult {
+        guard case .connect(_, let code?) = self, FileError("connect", "", code).isShortage else {
+            return .failure(message)
+        }
+        return .unknown(message)
+    }
+
     var isTimeout: Bool { if case .timeout = self { true } else { false } }
     /// The cause as Go's network library words it, so that events read as they do in Kubernetes.
     var reason: String {

@@ -1,7 +1,9 @@
 // Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
 // and the disk. One collection serves all callers for a second. Volumes are measured on separate threads.
+// A figure that cannot be read is never reported as 0: the collection fails, and nothing is decided from it.
 import API
 import CRI
+import Glibc
 import Logging
 import NodeHost
 import PodStorage
@@ -53,16 +55,21 @@ package final class StatsCollector: Sendable {
         var stats = NodeStats()
         stats.at = Clock.now()
         stats.facts = executor.machine
-        readNode(&stats, now)
-        stats.systemContainers = systemContainers(since: stats.bootedAt, now)
-        stats.imageFS = await imageFileSystem(stats.nodeFS)
-        for life in podStates where life.newestSandbox != nil {
-            var pod = usage(of: life, layers, now)
-            pod.volumes = await volumes(of: life, now)
-            pod.memoryKills = loop.counts.memoryKills.counts(of: life.spec.uid)
-            pod.isEvictable = !life.isEnding && !life.isFinished
-            stats.pods.append(pod)
+        do throws(FileError) {
+            try readNode(&stats, now)
+            stats.systemContainers = try systemContainers(since: stats.bootedAt, now)
+            for life in podStates where life.newestSandbox != nil {
+                var pod = try usage(of: life, layers, now)
+                pod.volumes = await volumes(of: life, now)
+                pod.memoryKills = loop.counts.memoryKills.counts(of: life.spec.uid)
+                pod.isEvictable = !life.isEnding && !life.isFinished
+                stats.pods.append(pod)
+            }
+        } catch {
+            // Code 2 is the gRPC status UNKNOWN.
+            throw RuntimeError(code: 2, message: "cannot measure the node: \(error)")
         }
+        stats.imageFS = await imageFileSystem(stats.nodeFS)
         let snapshot = stats
         // Keep cached values only for the cgroups and pods that still exist.
         let podPaths = stats.pods.flatMap { pod in [pod.cgroupPath] + pod.containers.map(\.cgroupPath) }
@@ -79,53 +86,65 @@ package final class StatsCollector: Sendable {
 
     // MARK: the node
 
-    private func readNode(_ stats: inout NodeStats, _ now: Nanoseconds) {
-        stats.group = withDeviceNames(executor.cgroups.usage("/") ?? CgroupUsage())
+    private func readNode(_ stats: inout NodeStats, _ now: Nanoseconds) throws(FileError) {
+        stats.group = withDeviceNames(try executor.cgroups.usage("/") ?? CgroupUsage())
         // The fields are user, nice, system, idle, iowait, irq, softirq and steal, in hundredths of a second.
-        let fields = MachineFacts.firstLine("/proc/stat").split(separator: " ").dropFirst().compactMap { Int64($0) }
+        let fields = try Self.kernelText("/proc/stat").prefix { $0 != "\n" }.split(separator: " ").compactMap {
+            Int64($0)
+        }
         let (idle, ioWait, fieldCount) = (3, 4, 8)
         let nanosecondsPerTick: Int64 = 10_000_000
         let busy = fields.enumerated().filter { $0.offset != idle && $0.offset != ioWait && $0.offset < fieldCount }
         stats.cpuNanoseconds = busy.reduce(Int64(0)) { $0 &+ $1.element } &* nanosecondsPerTick
         stats.cpuRate = cpuRate("/", stats.cpuNanoseconds, now)
-        stats.memoryAvailableBytes = MachineFacts.memory("MemAvailable:") ?? 0
-        stats.swapFreeBytes = MachineFacts.memory("SwapFree:") ?? 0
-        stats.interfaces = InterfaceUsage.parse(Self.readOrEmpty("/proc/net/dev"))
+        let memory = try Self.kernelText("/proc/meminfo")
+        guard let available = MachineFacts.memory("MemAvailable:", in: memory) else {
+            throw FileError("find MemAvailable in", "/proc/meminfo", ENODATA)
+        }
+        stats.memoryAvailableBytes = available
+        stats.swapFreeBytes = MachineFacts.memory("SwapFree:", in: memory) ?? stats.facts.swapBytes
+        stats.interfaces = InterfaceUsage.parse(try Self.kernelText("/proc/net/dev"))
         // `cgroupPaths(of: nil)` is the layout of the current cgroup driver, rather than that of a sandbox.
         for quality in [QualityOfService.guaranteed, .burstable, .bestEffort] {
             let path = executor.cgroupPaths(of: nil).path(of: quality)
-            if let usage = executor.cgroups.usage(path) { stats.classes.append((path, withDeviceNames(usage))) }
+            if let usage = try executor.cgroups.usage(path) { stats.classes.append((path, withDeviceNames(usage))) }
         }
         stats.nodeFS = FileSystemUsage(at: executor.configuration.rootDirectory)
         // The fourth field of /proc/loadavg is `running/total` tasks.
-        let load = Self.readOrEmpty("/proc/loadavg").split(separator: " ")
+        let load = try Self.kernelText("/proc/loadavg").split(separator: " ")
         stats.processes = load.count > 3 ? load[3].split(separator: "/").last.flatMap { Int64($0) } ?? 0 : 0
-        stats.processesMax = Int64(MachineFacts.firstLine("/proc/sys/kernel/pid_max")) ?? 0
-        let uptime = Self.readOrEmpty("/proc/uptime").split(separator: ".").first.flatMap { Int64($0) } ?? 0
+        stats.processesMax = Int64(try Self.kernelText("/proc/sys/kernel/pid_max").prefix { $0 != "\n" }) ?? 0
+        let uptime = try Self.kernelText("/proc/uptime").split(separator: ".").first.flatMap { Int64($0) } ?? 0
         stats.bootedAt = stats.at &- .seconds(uptime)
     }
 
     /// Reads the worker's own cgroup and the parent cgroup of all pods. Both survive a restart of the worker, so their
     /// start time is the machine's boot time.
-    private func systemContainers(since bootedAt: Nanoseconds, _ now: Nanoseconds) -> [ContainerUsage] {
+    private func systemContainers(since bootedAt: Nanoseconds, _ now: Nanoseconds) throws(FileError) -> [ContainerUsage]
+    {
         let cgroups = executor.cgroups
-        func read(_ name: String, _ path: String?) -> ContainerUsage? {
-            guard let path, let group = cgroups.usage(path) else { return nil }
+        func read(_ name: String, _ path: String?) throws(FileError) -> ContainerUsage? {
+            guard let path, let group = try cgroups.usage(path) else { return nil }
             var usage = ContainerUsage(name: name, id: "")
             (usage.cgroupPath, usage.group, usage.startedAt) = (path, group, bootedAt)
             usage.cpuRate = cpuRate(path, group.cpuNanoseconds, now)
             return usage
         }
         let top = executor.cgroupPaths(of: nil).top
-        var pods = read("pods", top)
+        var pods = try read("pods", top)
         let capacity = executor.machine.memoryBytes
-        pods?.limits.memoryLimitBytes = min(cgroups.memoryLimit(top) ?? capacity, capacity)
-        return [read("kubelet", cgroups.group(listedIn: Self.readOrEmpty("/proc/self/cgroup"))), pods].compactMap(
-            \.self)
+        let limit = try cgroups.memoryLimit(top)
+        pods?.limits.memoryLimitBytes = min(limit ?? capacity, capacity)
+        let own = try read("kubelet", cgroups.group(listedIn: try Self.kernelText("/proc/self/cgroup")))
+        return [own, pods].compactMap(\.self)
     }
 
-    private static func readOrEmpty(_ path: String) -> String {
-        do throws(FileError) { return try Files.text(path, limit: 64 << 10) } catch { return "" }
+    /// A file of /proc; empty if this kernel lacks it.
+    private static func kernelText(_ path: String) throws(FileError) -> String {
+        do throws(FileError) { return try Files.text(path, limit: 64 << 10) } catch {
+            guard error.isMissing else { throw error }
+            return ""
+        }
     }
 
     private func imageFileSystem(_ nodeFS: FileSystemUsage) async -> FileSystemUsage {
@@ -137,7 +156,8 @@ package final class StatsCollector: Sendable {
             return usage
         } catch {
             logger.debug("failed to get the usage of the image file system", metadata: ["error": "\(error)"])
-            return nodeFS
+            // The images may be on another disk, so the node's figures must not stand in.
+            return FileSystemUsage()
         }
     }
 
@@ -160,17 +180,19 @@ package final class StatsCollector: Sendable {
 
     // MARK: pods
 
-    private func usage(of life: PodLife, _ layers: [String: ContainerStats], _ now: Nanoseconds) -> PodUsage {
+    private func usage(
+        of life: PodLife, _ layers: [String: ContainerStats], _ now: Nanoseconds
+    ) throws(FileError) -> PodUsage {
         let path = executor.cgroupPaths(of: life.newestSandbox).path(of: life.pod)
         var pod = PodUsage(spec: life.spec, cgroupPath: path, startedAt: life.acceptedAt)
-        pod.group = executor.cgroups.usage(path).map(withDeviceNames)
+        pod.group = try executor.cgroups.usage(path).map(withDeviceNames)
         if let group = pod.group { pod.cpuRate = cpuRate(path, group.cpuNanoseconds, now) }
         if let sandbox = life.readySandbox {
             var usage = ContainerUsage(name: "POD", id: sandbox.id)
             usage.image = executor.configuration.sandboxImage
             usage.startedAt = sandbox.createdAt
             usage.cgroupPath = executor.cgroups.group(of: sandbox.id, in: path)
-            usage.group = withDeviceNames(executor.cgroups.usage(usage.cgroupPath) ?? CgroupUsage())
+            usage.group = withDeviceNames(try executor.cgroups.usage(usage.cgroupPath) ?? CgroupUsage())
             pod.sandbox = usage
         }
         for container in life.containers where container.isRunning {
@@ -181,7 +203,7 @@ package final class StatsCollector: Sendable {
             usage.limits = Resources.container(container.spec.json, life.pod, nodeMemoryBytes: 0)
             let layer = layers[status.id]
             usage.cgroupPath = executor.cgroups.group(of: status.id, in: path)
-            usage.group = executor.cgroups.usage(usage.cgroupPath).map(withDeviceNames) ?? CgroupUsage(layer)
+            usage.group = try executor.cgroups.usage(usage.cgroupPath).map(withDeviceNames) ?? CgroupUsage(layer)
             usage.cpuRate = cpuRate(usage.cgroupPath, usage.group.cpuNanoseconds, now)
             usage.writableLayerBytes = layer.map { Int64(clamping: $0.filesystemBytes) }
             usage.writableLayerInodes = layer.map { Int64(clamping: $0.filesystemInodes) }
@@ -197,7 +219,9 @@ package final class StatsCollector: Sendable {
         let groups = ([pod.sandbox].compactMap(\.self) + pod.containers).map(\.cgroupPath)
         for group in groups {
             guard let process = executor.cgroups.firstProcess(group) else { continue }
-            return InterfaceUsage.parse(Self.readOrEmpty("/proc/\(process)/net/dev"))
+            // The process may have ended meanwhile. The counters are then left out.
+            do throws(FileError) { return InterfaceUsage.parse(try Self.kernelText("/proc/\(process)/net/dev")) } catch
+            { continue }
         }
         return []
     }
@@ -262,7 +286,7 @@ package final class StatsCollector: Sendable {
 }
 
 extension FileSystemUsage {
-    /// The usage of the file system at `path`; all zero if it cannot be read.
+    /// The usage of the file system at `path`; without a capacity, which means unknown, if it cannot be read.
     init(at path: String) {
         self.init()
         guard let fileSystem = FileSystemStats.read(path) else { return }

@@ -133,19 +133,23 @@ package enum StatsSummary {
     }
 
     private static func fileSystem(_ time: JSON, _ usage: FileSystemUsage) -> JSON {
-        diskUsage(
+        guard usage.disk.totalBytes > 0 else { return diskUsage(time, usage, usage.usedBytes, nil) }
+        return diskUsage(
             time, usage, usage.usedBytes ?? (usage.disk.totalBytes - usage.disk.freeBytes),
             usage.inodes - usage.freeInodes)
     }
 
     /// Formats an `FsStats` object: the file system's capacity, and the bytes and inodes that one consumer uses.
     private static func diskUsage(_ time: JSON, _ system: FileSystemUsage, _ bytes: Int64?, _ inodes: Int64?) -> JSON {
-        var json: JSON = [
-            "time": time, "availableBytes": .int(system.disk.freeBytes), "capacityBytes": .int(system.disk.totalBytes)
-        ]
+        var json: JSON = ["time": time]
+        // A file system without a capacity could not be measured.
+        if system.disk.totalBytes > 0 {
+            json["availableBytes"] = .int(system.disk.freeBytes)
+            json["capacityBytes"] = .int(system.disk.totalBytes)
+            json["inodesFree"] = .int(system.freeInodes)
+            json["inodes"] = .int(system.inodes)
+        }
         if let bytes { json["usedBytes"] = .int(bytes) }
-        json["inodesFree"] = .int(system.freeInodes)
-        json["inodes"] = .int(system.inodes)
         if let inodes { json["inodesUsed"] = .int(inodes) }
         return json
     }

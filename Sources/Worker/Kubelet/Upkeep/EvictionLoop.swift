@@ -19,6 +19,8 @@ final class EvictionLoop: Sendable {
     private let logger: Logger
     private let eviction: Mutex<Eviction>
     private let publishedPressures = Mutex<[String]>([])
+    /// Whether the last measurement has failed, so that a series of failures is logged once.
+    private let isBlind = Atomic(false)
 
     init(
         executor: PodExecutor, loop: KubeletLoop, stats: StatsCollector, housekeeping: Housekeeping, logger: Logger
@@ -69,6 +71,7 @@ final class EvictionLoop: Sendable {
         _ = await removeContainers { $0["status", "reason"] == "Evicted" }
         do throws(RuntimeError) {
             let usage = try await stats.collect()
+            isBlind.store(false, ordering: .relaxed)
             var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }
             if let shortage = decision.shortage {
                 recordWarning("EvictionThresholdMet", "Attempting to reclaim \(shortage)")
@@ -79,7 +82,8 @@ final class EvictionLoop: Sendable {
             publish(decision.pressures)
             for victim in decision.victims { evict(victim) }
         } catch {
-            logger.debug("failed to get container statistics", metadata: ["error": "\(error)"])
+            guard !isBlind.exchange(true, ordering: .relaxed) else { return }
+            logger.warning("no pod is evicted while the usage is unknown", metadata: ["error": "\(error)"])
         }
     }
 

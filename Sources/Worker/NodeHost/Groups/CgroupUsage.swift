@@ -1,5 +1,6 @@
 // The resource usage of a cgroup in one form for v1 and v2, and helpers that read cgroup files. A missing file is not
-// an error, because controllers differ between machines.
+// an error, because controllers differ between machines. A file that cannot be read is one: its figures are not 0.
+import Glibc
 import System
 
 /// The resource usage of a cgroup. Counters accumulate from its creation.
@@ -51,23 +52,33 @@ package struct CgroupUsage: Sendable, Equatable {
 enum CgroupFile {
     private static let bytesMax = 64 << 10
 
-    private static func text(_ path: String) -> String? {
-        do throws(FileError) { return try Files.text(path, limit: bytesMax) } catch { return nil }
+    /// The errors of a cgroup that has just been removed, and of a figure that this kernel does not keep.
+    private static let absent: [Int32] = [ENODEV, EOPNOTSUPP, EINVAL]
+
+    private static func text(_ path: String) throws(FileError) -> String? {
+        do throws(FileError) { return try Files.text(path, limit: bytesMax) } catch {
+            guard error.isMissing || absent.contains(error.code) else { throw error }
+            return nil
+        }
     }
 
-    static func pressure(_ path: String) -> CgroupPressure? { text(path).flatMap { CgroupPressure($0) } }
+    static func pressure(_ path: String) throws(FileError) -> CgroupPressure? {
+        try text(path).flatMap { CgroupPressure($0) }
+    }
 
-    static func number(_ path: String) -> Int64? { text(path).flatMap { Int64($0.prefix { $0 != "\n" }) } }
+    static func number(_ path: String) throws(FileError) -> Int64? {
+        try text(path).flatMap { Int64($0.prefix { $0 != "\n" }) }
+    }
 
     /// Returns each line of a file, split into words.
-    static func lines(_ path: String) -> [[Substring]] {
-        (text(path) ?? "").split(separator: "\n").map { $0.split(separator: " ") }
+    static func lines(_ path: String) throws(FileError) -> [[Substring]] {
+        try (text(path) ?? "").split(separator: "\n").map { $0.split(separator: " ") }
     }
 
     /// Parses a file with lines of the form `name value`.
-    static func table(_ path: String) -> [String: Int64] {
+    static func table(_ path: String) throws(FileError) -> [String: Int64] {
         var table: [String: Int64] = [:]
-        for line in lines(path) where line.count == 2 { table[String(line[0])] = Int64(line[1]) }
+        for line in try lines(path) where line.count == 2 { table[String(line[0])] = Int64(line[1]) }
         return table
     }
 }

@@ -52,27 +52,27 @@ struct CgroupV1: CgroupLayout {
 
     func memoryLimitFile(_ group: String) -> String { "\(mount)/memory\(group)/memory.limit_in_bytes" }
 
-    func usage(_ group: String) -> CgroupUsage? {
+    func usage(_ group: String) throws(FileError) -> CgroupUsage? {
         let (cpu, accounting) = ("\(mount)/cpu\(group)", "\(mount)/cpuacct\(group)")
         guard Files.isDirectory(accounting) else { return nil }
         var usage = CgroupUsage()
-        usage.cpuNanoseconds = CgroupFile.number(accounting + "/cpuacct.usage") ?? 0
-        let ticks = CgroupFile.table(accounting + "/cpuacct.stat")
+        usage.cpuNanoseconds = try CgroupFile.number(accounting + "/cpuacct.usage") ?? 0
+        let ticks = try CgroupFile.table(accounting + "/cpuacct.stat")
         usage.userNanoseconds = (ticks["user"] ?? 0) &* Self.nanosecondsPerTick
         usage.systemNanoseconds = (ticks["system"] ?? 0) &* Self.nanosecondsPerTick
-        let periods = CgroupFile.table(cpu + "/cpu.stat")
+        let periods = try CgroupFile.table(cpu + "/cpu.stat")
         usage.periods = periods["nr_periods"] ?? 0
         usage.throttledPeriods = periods["nr_throttled"] ?? 0
         usage.throttledNanoseconds = periods["throttled_time"] ?? 0
-        readMemory("\(mount)/memory\(group)", &usage)
-        usage.processes = CgroupFile.number("\(mount)/pids\(group)/pids.current") ?? 0
-        usage.disks = disks("\(mount)/blkio\(group)")
+        try readMemory("\(mount)/memory\(group)", &usage)
+        usage.processes = try CgroupFile.number("\(mount)/pids\(group)/pids.current") ?? 0
+        usage.disks = try disks("\(mount)/blkio\(group)")
         return usage
     }
 
-    private func readMemory(_ path: String, _ usage: inout CgroupUsage) {
-        let stat = CgroupFile.table(path + "/memory.stat")
-        usage.memoryBytes = CgroupFile.number(path + "/memory.usage_in_bytes") ?? 0
+    private func readMemory(_ path: String, _ usage: inout CgroupUsage) throws(FileError) {
+        let stat = try CgroupFile.table(path + "/memory.stat")
+        usage.memoryBytes = try CgroupFile.number(path + "/memory.usage_in_bytes") ?? 0
         usage.inactiveFileBytes = stat["total_inactive_file"] ?? 0
         usage.activeFileBytes = stat["total_active_file"] ?? 0
         usage.residentBytes = stat["total_rss"] ?? 0
@@ -81,17 +81,17 @@ struct CgroupV1: CgroupLayout {
         usage.swapBytes = stat["total_swap"] ?? 0
         usage.pageFaults = stat["total_pgfault"] ?? 0
         usage.majorPageFaults = stat["total_pgmajfault"] ?? 0
-        usage.peakMemoryBytes = CgroupFile.number(path + "/memory.max_usage_in_bytes") ?? 0
-        usage.kernelBytes = CgroupFile.number(path + "/memory.kmem.usage_in_bytes") ?? 0
-        usage.memoryFailures = CgroupFile.number(path + "/memory.failcnt") ?? 0
-        usage.outOfMemoryKills = CgroupFile.table(path + "/memory.oom_control")["oom_kill"] ?? 0
+        usage.peakMemoryBytes = try CgroupFile.number(path + "/memory.max_usage_in_bytes") ?? 0
+        usage.kernelBytes = try CgroupFile.number(path + "/memory.kmem.usage_in_bytes") ?? 0
+        usage.memoryFailures = try CgroupFile.number(path + "/memory.failcnt") ?? 0
+        usage.outOfMemoryKills = try CgroupFile.table(path + "/memory.oom_control")["oom_kill"] ?? 0
     }
 
     /// Reads the I/O counters from lines such as `8:0 Read 4096`.
-    private func disks(_ path: String) -> [CgroupUsage.Disk] {
+    private func disks(_ path: String) throws(FileError) -> [CgroupUsage.Disk] {
         var disks: [String: CgroupUsage.Disk] = [:]
         for (file, isBytes) in [("io_service_bytes", true), ("io_serviced", false)] {
-            for line in CgroupFile.lines("\(path)/blkio.throttle.\(file)_recursive") where line.count == 3 {
+            for line in try CgroupFile.lines("\(path)/blkio.throttle.\(file)_recursive") where line.count == 3 {
                 guard let value = Int64(line[2]) else { continue }
                 let device = String(line[0])
                 var disk = disks[device] ?? CgroupUsage.Disk(device: device)

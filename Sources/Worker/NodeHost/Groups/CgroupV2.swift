@@ -45,32 +45,32 @@ struct CgroupV2: CgroupLayout {
 
     func memoryLimitFile(_ group: String) -> String { "\(mount)\(group)/memory.max" }
 
-    func usage(_ group: String) -> CgroupUsage? {
+    func usage(_ group: String) throws(FileError) -> CgroupUsage? {
         let path = mount + group
         guard Files.isDirectory(path) else { return nil }
         var usage = CgroupUsage()
-        let cpu = CgroupFile.table(path + "/cpu.stat")
+        let cpu = try CgroupFile.table(path + "/cpu.stat")
         usage.cpuNanoseconds = (cpu["usage_usec"] ?? 0) &* 1000
         usage.userNanoseconds = (cpu["user_usec"] ?? 0) &* 1000
         usage.systemNanoseconds = (cpu["system_usec"] ?? 0) &* 1000
         usage.periods = cpu["nr_periods"] ?? 0
         usage.throttledPeriods = cpu["nr_throttled"] ?? 0
         usage.throttledNanoseconds = (cpu["throttled_usec"] ?? 0) &* 1000
-        readMemory(path, &usage)
-        usage.processes = CgroupFile.number(path + "/pids.current") ?? 0
-        usage.disks = disks(path)
-        usage.cpuPressure = CgroupFile.pressure(path + "/cpu.pressure")
-        usage.memoryPressure = CgroupFile.pressure(path + "/memory.pressure")
-        usage.diskPressure = CgroupFile.pressure(path + "/io.pressure")
+        try readMemory(path, &usage)
+        usage.processes = try CgroupFile.number(path + "/pids.current") ?? 0
+        usage.disks = try disks(path)
+        usage.cpuPressure = try CgroupFile.pressure(path + "/cpu.pressure")
+        usage.memoryPressure = try CgroupFile.pressure(path + "/memory.pressure")
+        usage.diskPressure = try CgroupFile.pressure(path + "/io.pressure")
         return usage
     }
 
-    private func readMemory(_ path: String, _ usage: inout CgroupUsage) {
-        let stat = CgroupFile.table(path + "/memory.stat")
-        let events = CgroupFile.table(path + "/memory.events")
+    private func readMemory(_ path: String, _ usage: inout CgroupUsage) throws(FileError) {
+        let stat = try CgroupFile.table(path + "/memory.stat")
+        let events = try CgroupFile.table(path + "/memory.events")
         // The root cgroup has no `memory.current`, so add up its anonymous and file memory.
         usage.memoryBytes =
-            CgroupFile.number(path + "/memory.current") ?? ((stat["anon"] ?? 0) &+ (stat["file"] ?? 0))
+            try CgroupFile.number(path + "/memory.current") ?? ((stat["anon"] ?? 0) &+ (stat["file"] ?? 0))
         usage.inactiveFileBytes = stat["inactive_file"] ?? 0
         usage.activeFileBytes = stat["active_file"] ?? 0
         usage.residentBytes = stat["anon"] ?? 0
@@ -79,15 +79,15 @@ struct CgroupV2: CgroupLayout {
         usage.kernelBytes = stat["kernel"] ?? 0
         usage.pageFaults = stat["pgfault"] ?? 0
         usage.majorPageFaults = stat["pgmajfault"] ?? 0
-        usage.swapBytes = CgroupFile.number(path + "/memory.swap.current") ?? 0
-        usage.peakMemoryBytes = CgroupFile.number(path + "/memory.peak") ?? 0
+        usage.swapBytes = try CgroupFile.number(path + "/memory.swap.current") ?? 0
+        usage.peakMemoryBytes = try CgroupFile.number(path + "/memory.peak") ?? 0
         usage.memoryFailures = events["max"] ?? 0
         usage.outOfMemoryKills = events["oom_kill"] ?? 0
     }
 
     /// Reads the I/O counters from lines such as `8:0 rbytes=1 wbytes=2 rios=3 wios=4`.
-    private func disks(_ path: String) -> [CgroupUsage.Disk] {
-        CgroupFile.lines(path + "/io.stat").compactMap { line in
+    private func disks(_ path: String) throws(FileError) -> [CgroupUsage.Disk] {
+        try CgroupFile.lines(path + "/io.stat").compactMap { line in
             guard let device = line.first else { return nil }
             var disk = CgroupUsage.Disk(device: String(device))
             for field in line.dropFirst() {

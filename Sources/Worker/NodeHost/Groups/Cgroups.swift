@@ -16,7 +16,7 @@ protocol CgroupLayout: Sendable {
     func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)]
     /// Returns the files and values to write before child cgroups can be created in `directory`.
     func setupWrites(_ directory: String) throws(FileError) -> [(path: String, value: String)]
-    func usage(_ group: String) -> CgroupUsage?
+    func usage(_ group: String) throws(FileError) -> CgroupUsage?
     /// Returns the file with the cgroup's memory limit in bytes. Without a limit, it holds `max` or a huge number.
     func memoryLimitFile(_ group: String) -> String
 }
@@ -173,10 +173,12 @@ package struct Cgroups: Sendable {
     // MARK: reading
 
     /// Returns the usage of a cgroup including its descendants, or nil if it does not exist.
-    package func usage(_ group: String) -> CgroupUsage? { layout.usage(group) }
+    package func usage(_ group: String) throws(FileError) -> CgroupUsage? { try layout.usage(group) }
 
     /// Returns the cgroup's memory limit in bytes. Without a limit it is nil (v2) or a huge number (v1).
-    package func memoryLimit(_ group: String) -> Int64? { CgroupFile.number(layout.memoryLimitFile(group)) }
+    package func memoryLimit(_ group: String) throws(FileError) -> Int64? {
+        try CgroupFile.number(layout.memoryLimitFile(group))
+    }
 
     /// The cgroup of one of the pod's containers. Each runtime names it differently.
     package func group(of container: String, in pod: String) -> String {

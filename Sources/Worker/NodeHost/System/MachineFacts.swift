@@ -82,13 +82,14 @@ package struct MachineFacts: Sendable, Equatable {
 
     /// Returns a value from /proc/meminfo in bytes. `name` includes the colon, as in `MemTotal:`.
     package static func memory(_ name: String) -> Int64? {
-        do throws(FileError) {
-            let text = try Files.text("/proc/meminfo", limit: 65536)
-            for line in text.split(separator: "\n") where line.hasPrefix(name) {
-                return line.split(separator: " ").dropFirst().first.flatMap { Int64($0) }.map { $0 * 1024 }
-            }
+        do throws(FileError) { return memory(name, in: try Files.text("/proc/meminfo", limit: 65536)) } catch {
             return nil
-        } catch { return nil }
+        }
+    }
+
+    package static func memory(_ name: String, in meminfo: String) -> Int64? {
+        let line = meminfo.split(separator: "\n").first { $0.hasPrefix(name) }
+        return line?.split(separator: " ").dropFirst().first.flatMap { Int64($0) }.map { $0 * 1024 }
     }
 
     private static func osName() -> String? {

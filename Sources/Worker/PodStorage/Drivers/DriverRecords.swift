@@ -90,17 +90,19 @@ struct DriverPaths: Sendable {
     func subPaths(of uid: String) -> String { "\(root)/pods/\(uid)/volume-subpaths" }
 
     /// Lists the directories and records of a pod's volumes. If a record is unreadable, the volume's staging record is
-    /// used instead, or nil if that is missing too.
+    /// used instead, or nil if that is missing too. Throws if the list may be incomplete.
     func published(
         to uid: String, on node: String, onUnreadable: (any Error) -> Void
-    ) -> [(directory: String, record: DriverRecord?)] {
-        ["volumes", "volumeDevices"].flatMap { kind -> [(directory: String, record: DriverRecord?)] in
+    ) throws -> [(directory: String, record: DriverRecord?)] {
+        try ["volumes", "volumeDevices"].flatMap { kind -> [(directory: String, record: DriverRecord?)] in
             let base = "\(root)/pods/\(uid)/\(kind)/\(Self.plugin)"
-            return Files.names(in: base).compactMap { name -> (directory: String, record: DriverRecord?)? in
+            return try Files.listIfPresent(base).compactMap { name -> (directory: String, record: DriverRecord?)? in
                 let directory = "\(base)/\(name)"
                 do {
                     guard let record = try DriverRecord.read(directory) else { return nil }
                     return (directory, record)
+                } catch let error as FileError where error.isShortage {
+                    throw error
                 } catch {
                     onUnreadable(error)
                     return (directory, staged(on: node) { _ in }.first { $0.record.volume == name }?.record)

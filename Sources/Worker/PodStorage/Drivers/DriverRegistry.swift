@@ -123,7 +123,9 @@ package final class DriverRegistry: Sendable {
     /// Scans the registration directory. It starts registering new sockets and deregisters those that are gone.
     private func scanSockets() {
         var sockets: [String: SocketPin] = [:]
-        findSockets(root + "/plugins_registry", depth: 1, &sockets)
+        do throws(FileError) { try findSockets(root + "/plugins_registry", depth: 1, &sockets) } catch {
+            return logger.warning("failed to look for plugins; the known ones stay", metadata: ["error": "\(error)"])
+        }
         let now = Clock.steady()
         let (due, deregistered, goneSockets) = state.withLock { state -> ([String: SocketPin], [Driver], [String]) in
             // A socket that was recreated has another inode, and so counts as gone and then as new.
@@ -154,13 +156,13 @@ package final class DriverRegistry: Sendable {
         for (path, pin) in due { Task { await self.register(path, pin) } }
     }
 
-    private func findSockets(_ directory: String, depth: Int, _ sockets: inout [String: SocketPin]) {
-        for name in Files.names(in: directory) where !name.hasPrefix(".") {
+    private func findSockets(_ directory: String, depth: Int, _ sockets: inout [String: SocketPin]) throws(FileError) {
+        for name in try Files.listIfPresent(directory) where !name.hasPrefix(".") {
             let path = directory + "/" + name
-            if let pin = SocketPin(path) {
+            if let pin = try SocketPin(path) {
                 sockets[path] = pin
             } else if depth < Self.depthMax, Files.isRealDirectory(path) {
-                findSockets(path, depth: depth + 1, &sockets)
+                try findSockets(path, depth: depth + 1, &sockets)
             }
         }
     }
@@ -378,9 +380,13 @@ private final class SocketPin: Sendable {
     let inode: UInt64
 
     /// Pins the socket at `path`; nil if there is no socket.
-    init?(_ path: String) {
+    init?(_ path: String) throws(FileError) {
         let opened = Glibc.open(path, OpenFile.pathOnly | O_CLOEXEC | O_NOFOLLOW)
-        guard opened >= 0 else { return nil }
+        guard opened >= 0 else {
+            let error = FileError("open", path)
+            if error.isShortage { throw error }
+            return nil
+        }
         let file = OpenFile(opened, path)
         guard let status = file.status, status.hasFileType(S_IFSOCK) else { return nil }
         self.file = file

@@ -70,9 +70,9 @@ package final class DriverVolumes: Sendable {
         for (_, record) in paths.staged(on: nodeName, onUnreadable: logRestoreError) {
             state.withLock { $0.ledger.stage(record.key, isAttached: !record.attachment.isEmpty) }
         }
-        do throws(FileError) {
+        do {
             for uid in try records.uids() {
-                for case (_, let record?) in paths.published(to: uid, on: nodeName, onUnreadable: logRestoreError) {
+                for case (_, let record?) in try paths.published(to: uid, on: nodeName, onUnreadable: logRestoreError) {
                     state.withLock { $0.ledger.addUser(record.key, by: uid, isAttached: !record.attachment.isEmpty) }
                 }
             }
@@ -270,7 +270,7 @@ extension DriverVolumes {
     /// If it throws, a volume is still published, and the call must be repeated.
     package func release(uid: String) async throws {
         guard DriverPaths.isSafePathComponent(uid) else { return }
-        let publishedVolumes = paths.published(to: uid, on: nodeName) { error in
+        let publishedVolumes = try paths.published(to: uid, on: nodeName) { error in
             logger.error("failed to read the record of a volume", metadata: ["error": "\(error)"])
         }
         if !publishedVolumes.isEmpty {

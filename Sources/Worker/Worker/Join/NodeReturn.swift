@@ -22,14 +22,16 @@ struct NodeReturn: Sendable {
         while true {
             var hasFailed: Bool = false
             for master in masters {
+                var state: String = "cannot be read"
                 do {
                     guard try files.hasExpiredCertificate(now: Timestamp.nowSeconds()) else { break }
+                    state = "has expired, and \(master) does not prolong it"
                     try await extendAuthority(master)
                     try await prolongCertificate(master)
                 } catch {
                     hasFailed = true
                     guard logged.updateValue("\(error)", forKey: master) != "\(error)" else { continue }
-                    logger.warning("the node's certificate has expired, and \(master) does not prolong it: \(error)")
+                    logger.warning("the node's certificate \(state): \(error)")
                 }
             }
             failedRounds = hasFailed ? failedRounds + 1 : 0

@@ -41,7 +41,7 @@ package struct SupervisedProcess: Sendable {
             } else {
                 quickEnds = 0
             }
-            if child == nil, process.pid == nil {
+            if child == nil, process.isGone {
                 do { child = try start() } catch { logger.error("the \(name) does not start: \(error)") }
             }
             do { try await Task.sleep(for: Self.checkInterval) } catch { return }

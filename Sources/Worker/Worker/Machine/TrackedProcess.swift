@@ -19,6 +19,15 @@ package struct TrackedProcess: Sendable {
         return pid
     }
 
+    /// Whether the process certainly does not run. `pid` is nil too when its files cannot be read.
+    package var isGone: Bool {
+        do throws(FileError) {
+            let lines = try Files.text(pidFile).split(separator: "\n").map(String.init)
+            guard lines.count > 1, let pid = pid_t(lines[0]) else { return true }
+            return Self.startTime(in: try Files.text("/proc/\(pid)/stat")) != lines[1]
+        } catch { return !error.isShortage }
+    }
+
     /// Whether the process is running with exactly this command line and the current binary. After an upgrade the path
     /// refers to a different file, so the result is false.
     package func runs(_ command: [String]) -> Bool {
@@ -32,8 +41,9 @@ package struct TrackedProcess: Sendable {
     }
 
     /// The start time of a process, in ticks since boot; nil if it has ended.
-    package static func startTime(of pid: pid_t) -> String? {
-        let text = text("/proc/\(pid)/stat")
+    package static func startTime(of pid: pid_t) -> String? { startTime(in: text("/proc/\(pid)/stat")) }
+
+    private static func startTime(in text: String) -> String? {
         guard let nameEnd = text.lastIndex(of: ")") else { return nil }
         // Counted from the `)` that ends the program's name, field 1 is the state (Z: zombie) and 20 the start time.
         let fields = text[nameEnd...].split(separator: " ")

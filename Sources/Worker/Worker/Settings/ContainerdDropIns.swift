@@ -20,7 +20,10 @@ package struct ContainerdDropIns: Sendable {
     /// The configuration with all drop-ins, in the order of the files' names. An unreadable file is skipped and
     /// reported in `problems`: a mistake in it must not stop the node's other pods.
     package func merged(into text: String) -> (text: String, problems: [String]) {
-        let names = Files.names(in: folder).filter { $0.hasSuffix(".toml") }.sorted()
+        let names: [String]
+        do throws(FileError) { names = try Files.listIfPresent(folder).filter { $0.hasSuffix(".toml") } } catch {
+            return (text, ["\(error)"])
+        }
         guard !names.isEmpty else { return (text, []) }
         var problems: [String] = []
         do throws(TOMLError) {
