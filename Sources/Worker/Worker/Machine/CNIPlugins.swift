@@ -26,6 +26,9 @@ package struct CNIPlugins: Sendable {
         ["ptp", "host-local"].allSatisfy { name in ([folder] + sources).contains { Files.exists("\($0)/\(name)") } }
     }
 
+    /// Differs after an upgrade of the distribution's plugins, which replaces all their files.
+    var version: [FileIdentity?] { sources.map { FileIdentity(of: "\($0)/ptp") } }
+
     /// Creates the links and returns the directory for the runtime to search. If linking fails, that is the
     /// distribution's directory.
     package func linkIntoOneDirectory(_ logger: Logger) -> String {
@@ -43,7 +46,7 @@ package struct CNIPlugins: Sendable {
         try Files.makeDirectory("\(folder)/\(Self.copies)")
         var done: Set<String> = []
         for source in sources {
-            for name in Files.names(in: source).sorted() {
+            for name in try Files.listIfPresent(source) {
                 let (program, copy) = ("\(source)/\(name)", "\(Self.copies)/\(name)")
                 guard access(program, X_OK) == 0, !Files.isDirectory(program), isOurs(name), done.insert(name).inserted
                 else { continue }

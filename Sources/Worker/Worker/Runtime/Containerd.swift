@@ -11,6 +11,7 @@ package struct Containerd: Sendable {
     package static let socket = "/run/tern/containerd.sock"
     private static let searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
     private static let importSecondsMax = 60
+    private static let trialSecondsMax = 10
 
     package var dataDirectory: String
     var logFile: String
@@ -70,10 +71,22 @@ package struct Containerd: Sendable {
         return nil
     }
 
-    /// Whether a process listens on the socket.
+    /// The program that a launch would start now.
+    var installedProgram: FileIdentity? { FileIdentity(of: Subprocess.find("containerd")) }
+
+    /// Throws unless the installed program runs and accepts the configuration.
+    func tryInstalledProgram() async throws {
+        let arguments: [String] = ["containerd", "-c", configurationFile, "config", "dump"]
+        try await TimedFileOperation.run("try", "containerd") {
+            _ = try Subprocess.run(arguments, timeoutSeconds: Self.trialSecondsMax)
+        }
+    }
+
+    /// Whether a process may listen on the socket.
     package func isListening() -> Bool {
         let descriptor = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
-        guard descriptor >= 0 else { return false }
+        // Without a socket it is unknown, and a second containerd would do more harm than a late one.
+        guard descriptor >= 0 else { return true }
         defer { close(descriptor) }
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)

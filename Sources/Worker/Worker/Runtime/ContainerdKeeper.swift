@@ -1,6 +1,7 @@
-// Compares the worker's own containerd with what it should be, and repairs what differs: it runs with the current
-// settings, it answers, it has the sandbox image, and its log is bounded. `RuntimeSupervision` decides. Containers keep
-// running through each repair, because their shims are separate processes. What it cannot repair becomes `problem`.
+// Compares the worker's own containerd with what it should be, and repairs what differs: it is the installed program,
+// it runs with the current settings, it answers, it has the sandbox image, and its log is bounded. `RuntimeSupervision`
+// and `ProgramReplacement` decide. Containers keep running through each repair, because their shims are separate
+// processes. What it cannot repair becomes `problem`.
 import API
 import CRI
 import Glibc
@@ -20,6 +21,9 @@ actor ContainerdKeeper {
     /// a node that runs pods wait meanwhile.
     private static let replacementMax: Duration = .seconds(1)
 
+    /// How long a containerd whose program was replaced has to end in order.
+    private static let orderlyStopMax: Duration = .seconds(10)
+
     private let containerd: Containerd
     private let runtime: any ContainerRuntime
     private let node: String
@@ -31,6 +35,13 @@ actor ContainerdKeeper {
     private var supervision = RuntimeSupervision()
     /// The containerd that this process started, until it has ended.
     private var child: pid_t?
+    /// The containerd that an earlier worker started, once it was looked for.
+    private var adopted: pid_t?
+    private var replacement = ProgramReplacement()
+    /// The installed program that has failed its trial, so that this is told once.
+    private var refusedProgram: FileIdentity?
+    /// The distribution's CNI plugins when they were last copied; nil before the first look.
+    private var pluginsVersion: [FileIdentity?]?
     /// Why the next start is a repair; nil for the first start after a boot.
     private var startReason: String?
     /// Whether a start has not led to an answer yet.
@@ -79,7 +90,11 @@ actor ContainerdKeeper {
             if !exists() {
                 await act(on: .absent)
             } else if now >= askAt {
-                await act(on: await ask())
+                let sight: RuntimeSupervision.Sight = await ask()
+                // A worker that cannot connect learns nothing about containerd.
+                if sight == .silent, Files.lacksDescriptors { continue }
+                await act(on: sight)
+                if sight == .well { await followUpgrades() }
                 rotateLog()
             }
         }
@@ -125,9 +140,34 @@ actor ContainerdKeeper {
     private func stopIfOutdated() async throws {
         guard let setting = try containerd.outdatedSetting(logger) else { return }
         startReason = "its \(setting) had changed"
+        try await stop(patience: Self.replacementMax)
+    }
+
+    /// An old containerd would start the new package's shims, which it may not understand, and keep its own flaws.
+    private func followUpgrades() async {
+        let plugins = CNIPlugins()
+        if let known = exchange(&pluginsVersion, with: plugins.version), known != pluginsVersion {
+            _ = plugins.linkIntoOneDirectory(logger)
+        }
+        if child == nil, adopted == nil { adopted = containerd.processes().first }
+        let running = FileIdentity(of: (child ?? adopted).map { "/proc/\($0)/exe" })
+        if running == nil { adopted = nil }
+        let installed: FileIdentity? = containerd.installedProgram
+        guard replacement.isDue(running: running, installed: installed) else { return }
+        do {
+            try await containerd.tryInstalledProgram()
+            startReason = "its program had been replaced"
+            try await stop(patience: Self.orderlyStopMax)
+        } catch {
+            guard !Task.isCancelled, exchange(&refusedProgram, with: installed) != installed else { return }
+            logger.error("the old containerd keeps running, because the installed one fails: \(error)")
+        }
+    }
+
+    private func stop(patience: Duration) async throws {
         for signal in [SIGTERM, SIGKILL] where exists() {
             for pid in containerd.processes() { Glibc.kill(pid, signal) }
-            let deadline: Duration = now + Self.replacementMax
+            let deadline: Duration = now + patience
             while exists(), now < deadline { try await Task.sleep(for: .milliseconds(10)) }
         }
     }
@@ -138,7 +178,9 @@ actor ContainerdKeeper {
         if let first = sweep.removed.first {
             record(repair: "removed \(sweep.removed.count) empty or damaged files of the pod network, such as \(first)")
         }
-        child = try containerd.launch(logger)
+        let program: FileIdentity? = containerd.installedProgram
+        (child, adopted) = (try containerd.launch(logger), nil)
+        replacement.recordLaunch(of: program)
         if let startReason { record(repair: "restarted containerd, because \(startReason)") }
         (startReason, isStartUnconfirmed) = (nil, true)
     }
