@@ -111,7 +111,7 @@ extension Balancer {
                 returned.contains($0.backend) && ($0.responseWait.waitingSince ?? .distantFuture) <= cutoff
             }
         }
-        for connection in stalled { connection.channel.close(promise: nil) }
+        for connection in stalled { Self.reset(connection.channel) }
     }
 
     private func checkHealth(_ backend: Backend, _ limit: TimeAmount) async -> BackendHealth {

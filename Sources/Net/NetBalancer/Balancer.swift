@@ -2,6 +2,7 @@
 // that stays silent while others respond loses its connections, so that clients reconnect to a healthy one. A backend
 // that only refuses new connections keeps its existing ones while it shuts down. Both directions use backpressure, so
 // buffers are bounded, and no client can take all connection slots.
+import Glibc
 import Logging
 import NIOCore
 import NIOPosix
@@ -23,7 +24,8 @@ package struct BalancerConfiguration: Sendable {
     package var silenceMax: TimeAmount = .milliseconds(150)
     /// Time between rounds while clients may wait at a backend that is cut off.
     package var urgentProbeInterval: TimeAmount = .milliseconds(40)
-    /// The probe timeout. It is raised while all backends are slow: see `AdaptiveProbeTimeout`.
+    /// The probe timeout. It is raised while all backends are slow: see `AdaptiveProbeTimeout`. A master's
+    /// `ServiceRecord` relies on this default and on that of `probeFailuresMax`.
     package var probeTimeout: TimeAmount = .milliseconds(300)
     /// The upper limit of the raised probe timeout.
     package var probeTimeoutMax: TimeAmount = .seconds(3)
@@ -245,7 +247,14 @@ package final class Balancer: Sendable {
 
     private func closeConnections(of backend: Backend) {
         let channels = state.withLock { $0.connections.values.filter { $0.backend == backend }.map(\.channel) }
-        for channel in channels { channel.close(promise: nil) }
+        for channel in channels { Self.reset(channel) }
+    }
+
+    /// Closes a connection to a backend, and discards the bytes that it has not received. After an ordinary close the
+    /// kernel would deliver a request when the backend returns, although its client has gone elsewhere.
+    static func reset(_ channel: any Channel) {
+        guard let socket = channel as? any SocketOptionProvider else { return channel.close(promise: nil) }
+        socket.setSoLinger(linger(l_onoff: 1, l_linger: 0)).whenComplete { _ in channel.close(promise: nil) }
     }
 }
 

@@ -1,4 +1,5 @@
 // The balancer on real sockets: servers that name themselves, probes that a test answers.
+import Glibc
 import Logging
 import NIOCore
 import NIOPosix
@@ -12,7 +13,11 @@ private final class Greeter: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     let name: String
-    init(_ name: String) { self.name = name }
+    let onError: @Sendable (any Error) -> Void
+    init(_ name: String, _ onError: @escaping @Sendable (any Error) -> Void) {
+        (self.name, self.onError) = (name, onError)
+    }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { onError(error) }
     func channelActive(context: ChannelHandlerContext) {
         context.writeAndFlush(wrapOutboundOut(ByteBuffer(string: name)), promise: nil)
     }
@@ -36,10 +41,14 @@ private final class Listener: ChannelInboundHandler, Sendable {
 @Suite(.serialized) struct BalancerTests {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    private func server(_ name: String) async throws -> (any Channel, Backend) {
+    private func server(
+        _ name: String, onError: @escaping @Sendable (any Error) -> Void = { _ in }
+    ) async throws -> (any Channel, Backend) {
         let channel = try await ServerBootstrap(group: group)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(Greeter(name)) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(Greeter(name, onError))
+                }
             }
             .bind(host: "127.0.0.1", port: 0).get()
         return (channel, Backend(host: "127.0.0.1", port: channel.localAddress?.port ?? 0))
@@ -77,6 +86,22 @@ private final class Listener: ChannelInboundHandler, Sendable {
         try await eventually { !client.isActive }
         let (_, again) = try await connect(port)
         #expect(again.name == (listener.name == "one" ? "two" : "one"))
+        await balancer.stop()
+        for channel in [first, second] { try await channel.close() }
+    }
+
+    @Test(.timeLimit(.minutes(5)))
+    func `a connection that the balancer gives up is reset, so that no late request arrives on it`() async throws {
+        let isReset = Mutexed(false)
+        let onError: @Sendable (any Error) -> Void = {
+            if ($0 as? IOError)?.errnoCode == ECONNRESET { isReset.value = true }
+        }
+        let (first, one) = try await server("one", onError: onError)
+        let (second, two) = try await server("two", onError: onError)
+        let balancer = balancer([one, two]) { [] }
+        let (client, listener) = try await connect(try await balancer.listen(host: "127.0.0.1", port: 0))
+        balancer.replace([listener.name == "one" ? two : one])
+        try await eventually("the backend sees a reset") { isReset.value && !client.isActive }
         await balancer.stop()
         for channel in [first, second] { try await channel.close() }
     }
