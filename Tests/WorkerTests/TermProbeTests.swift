@@ -48,6 +48,26 @@ struct TermProbeTests {
         #expect(masters.told.withLock { $0 } == [6])
     }
 
+    @Test(arguments: [
+        ([5, 0, 6, 6, 6], true), ([5, 5, 0, 6, 6, 6, 6], true), ([5, 0, 6, 6], true), ([5, 6, 7], true),
+        ([5, 5, 5, 9, 9], false), ([5, 0, 9], false), ([6, 5, 5], false)
+    ])
+    func `a master is cut off and told so when most others name a higher term`(terms: [Int], isCutOff: Bool) async {
+        let masters = Masters()
+        let probe = masters.probe()
+        for (index, term) in terms.enumerated().dropFirst() {
+            masters.terms.withLock { $0[index + 1] = UInt64(term) }
+            _ = await probe.check(Backend(host: "m", port: index + 1), within: .seconds(600))
+        }
+        masters.terms.withLock { $0[1] = UInt64(terms[0]) }
+        for _ in 0..<2 {
+            #expect(
+                await probe.check(Backend(host: "m", port: 1), within: .seconds(600)) == (isCutOff ? .cutOff : .healthy)
+            )
+        }
+        #expect(masters.told.withLock { $0.map { Int($0) } } == (isCutOff ? [terms.max() ?? 0] : []))
+    }
+
     @Test(arguments: [(5, BackendHealth.healthy), (6, .replaced)])
     func `a silent master is given up early only after an election`(term: Int, health: BackendHealth) async {
         let masters = Masters()

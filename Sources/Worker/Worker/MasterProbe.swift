@@ -6,7 +6,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 
-/// A master is healthy if `/livez` answers in time, and cut off if the response says that it has no Raft leader.
+/// A master is healthy if `/livez` answers in time, and cut off if the response says that it does not serve.
 /// Requests are sent from the network namespace of the client's event loops.
 package struct MasterProbe: Sendable {
     private let client: HTTPClient

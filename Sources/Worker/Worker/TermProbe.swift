@@ -15,8 +15,8 @@ package final class TermProbe: Sendable {
     private static let memory: TimeAmount = .seconds(5)
 
     private let ask: Ask
-    /// The term in each master's answer to its last probe.
-    private let terms: Mutex<[Backend: (term: UInt64, time: NIODeadline)]> = Mutex([:])
+    /// Each master's answer to its last probe.
+    private let terms: Mutex<[Backend: (term: UInt64, isCutOff: Bool, time: NIODeadline)]> = Mutex([:])
 
     package init(ask: @escaping Ask) { self.ask = ask }
 
@@ -25,13 +25,14 @@ package final class TermProbe: Sendable {
     }
 
     package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
-        var others: [Backend: UInt64] = terms.withLock { terms in
+        var known = terms.withLock { terms in
             terms = terms.filter { NIODeadline.now() - $0.value.time < Self.memory }
-            return terms.mapValues(\.term)
+            return terms
         }
-        let last: UInt64? = others.removeValue(forKey: backend)
+        let own = known.removeValue(forKey: backend)
+        let (last, others) = (own?.term, known.mapValues(\.term))
         // The balancer must already avoid a master that is to dismiss its clients, or they would come back.
-        let elsewhere: UInt64? = last == LeaderHeader.noTerm ? others.values.max() : nil
+        let elsewhere: UInt64? = own?.isCutOff == true ? others.values.max() : nil
         let isReplaced: @Sendable ([Backend]) async -> Bool = { masters in
             guard let last, last != LeaderHeader.noTerm else { return false }
             return await self.haveElected(masters, after: last, within: timeout)
@@ -53,10 +54,22 @@ package final class TermProbe: Sendable {
             for await case let first? in group { return first }
             return (.failed, nil)
         }
-        terms.withLock { $0[backend] = answer.term.map { (term: $0, time: .now()) } }
-        if answer.term == LeaderHeader.noTerm { return .cutOff }
+        if record(answer.term, of: backend) { return .cutOff }
         guard answer.health == .failed else { return answer.health }
         return await isReplaced(Array(others.keys)) ? .replaced : .failed
+    }
+
+    /// Returns whether the master is cut off: it names no term, or most masters that name one name a higher one. So a
+    /// single master of another cluster cannot outvote the others.
+    private func record(_ term: UInt64?, of backend: Backend) -> Bool {
+        terms.withLock { terms in
+            terms[backend] = nil
+            guard let term else { return false }
+            let named = terms.values.map(\.term).filter { $0 != LeaderHeader.noTerm } + [term]
+            let isCutOff = term == LeaderHeader.noTerm || 2 * named.count { $0 > term } > named.count
+            terms[backend] = (term, isCutOff, .now())
+            return isCutOff
+        }
     }
 
     private func haveElected(_ masters: [Backend], after term: UInt64, within timeout: TimeAmount) async -> Bool {
