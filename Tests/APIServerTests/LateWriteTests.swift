@@ -70,6 +70,31 @@ import Testing
         #expect(seen.value == "later")
     }
 
+    @Test(arguments: [true, false], [true, false])
+    func `a quick write yields to a newer one only if a balancer may have sent its client elsewhere`(
+        hasLapsed: Bool, isProposed: Bool
+    ) async throws {
+        let base = try await TestServer()
+        let store = MeddledStore(base.replica)
+        let object: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "a"], "data": ["k": "first"]]
+        _ = try await base.client.create(.configMaps, namespace: "default", object)
+        let second = try await SecondMaster(base, store)
+        let overtake: @Sendable () async -> Void = {
+            if hasLapsed { store.lapse() }
+            do {
+                _ = try await base.client.patch(
+                    .configMaps, namespace: "default", name: "a", subresource: nil, type: .merge,
+                    ["data": ["k": "later"]])
+            } catch { Issue.record("\(error)") }
+        }
+        if isProposed { store.beforeNextProposal(overtake) } else { store.beforeNextBarrier(overtake) }
+        let answer = try second.ask("PATCH", "/api/v1/namespaces/default/configmaps/a", ["data": ["k": "late"]])
+        #expect(answer.status == (hasLapsed ? 504 : 200))
+        let value = try await base.client.get(.configMaps, namespace: "default", name: "a")["data", "k"]?.string
+        #expect(value == (hasLapsed ? "later" : "late"))
+        await second.stop()
+    }
+
     @Test func `a lagging master stores a write that would change nothing in its old state`() async throws {
         let base = try await TestServer()
         let store = MeddledStore(base.replica)

@@ -11,10 +11,17 @@ final class MeddledStore: ReplicatedStore {
     private let watches = Mutex<[WatchID: @Sendable (WatchDelivery) -> Void]>([:])
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
     private let oldView = Mutex<KVView?>(nil)
+    private let lapseCount = Atomic<UInt64>(0)
+    private let beforeRead = Mutex<(@Sendable () async -> Void)?>(nil)
 
     init(_ replica: Replica) { self.replica = replica }
 
     func beforeNextProposal(_ f: @escaping @Sendable () async -> Void) { before.withLock { $0 = f } }
+
+    func beforeNextBarrier(_ f: @escaping @Sendable () async -> Void) { beforeRead.withLock { $0 = f } }
+
+    /// As when the master was out of contact for so long that a balancer may have given it up.
+    func lapse() { lapseCount.add(1, ordering: .relaxed) }
 
     /// Shows the present state until the next ReadIndex.
     func lag() { oldView.withLock { $0 = replica.view() } }
@@ -48,7 +55,11 @@ final class MeddledStore: ReplicatedStore {
 
     func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void) {
         oldView.withLock { $0 = nil }
-        replica.barrier(done)
+        guard let meddle = beforeRead.withLock({ $0.take() }) else { return replica.barrier(done) }
+        Task {
+            await meddle()
+            replica.barrier(done)
+        }
     }
     func view() -> KVView { oldView.withLock { $0 } ?? replica.view() }
     func view(
@@ -69,8 +80,8 @@ final class MeddledStore: ReplicatedStore {
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID {
         try await replica.grantLease(.none, ttlSeconds: ttlSeconds).id
     }
-    var leaderlessSince: ContinuousClock.Instant? { replica.leaderlessSince }
-    var isLeaderless: Bool { replica.isLeaderless }
+    var interruption: Interruption? { replica.interruption }
+    var lapses: UInt64 { lapseCount.load(ordering: .relaxed) }
     var isBehind: Bool { replica.isBehind }
     var isQuarantined: Bool { replica.isQuarantined }
     var refusesGrowth: Bool { replica.refusesGrowth }

@@ -67,8 +67,8 @@ private final class ScriptedStore: ReplicatedStore {
         at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
     ) { done(.success(view())) }
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID { throw .noLeader }
-    var leaderlessSince: ContinuousClock.Instant? { nil }
-    var isLeaderless: Bool { false }
+    var interruption: Interruption? { nil }
+    var lapses: UInt64 { 0 }
     var isBehind: Bool { false }
     var isQuarantined: Bool { false }
     var refusesGrowth: Bool { false }

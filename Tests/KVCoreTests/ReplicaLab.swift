@@ -10,6 +10,8 @@ struct ReplicaLab {
     var outcomes: [Ticket: Result<Outcome, ReplicaFailure>] = [:]
     var alarms: [StateAlarm] = []
     var grantedReads: Set<Ticket> = []
+    /// The ReadIndex requests that have been sent.
+    var readRequests = 0
     /// These replicas send and receive nothing.
     var cut: Set<Int> = []
     /// Messages from these replicas are lost; they still receive.
@@ -100,6 +102,7 @@ struct ReplicaLab {
         for (ticket, failure) in output.reads where failure == nil { grantedReads.insert(ticket) }
         alarms += output.alarms
         for envelope in output.messages {
+            if case .raft(let message) = envelope.message, case .readIndex = message.body { readRequests += 1 }
             let to = Int(envelope.to.rawValue) - 1
             guard cores.indices.contains(to), !cut.contains(to), !cut.contains(i), !mute.contains(i) else { continue }
             if holdsPieces, case .snapshotChunk(let chunk) = envelope.message {

@@ -401,9 +401,9 @@ extension ReplicaCore {
         proposals.requeue(serial)
     }
 
-    /// Ends all waiting requests as their timeouts would, unless this replica is in contact with a majority.
+    /// Ends all waiting requests as their timeouts would, unless this replica's reads are being confirmed.
     package mutating func abandonRequests() {
-        guard raft.leader == nil || raft.mayBeDeposed else { return }
+        guard areRequestsStuck else { return }
         for (serial, proposal) in proposals.pending.sorted(by: { $0.key < $1.key }) {
             finish(serial, .failure(proposal.wasEverSent ? .unknownOutcome : .noLeader))
         }

@@ -18,6 +18,7 @@ struct ReadTable: Sendable {
     var lastID: UInt64 = 0
     /// The number of reads in all three stages.
     var count = 0
+    var timer: ReadTimer = ReadTimer()
     /// A lower bound of the start times of all waiting reads.
     private var oldest = Int64.max
 
@@ -64,13 +65,14 @@ extension ReplicaCore {
     }
 
     mutating func dispatchReads() {
-        guard !reads.unsent.isEmpty, raft.leader != nil else { return }
+        guard !reads.unsent.isEmpty || reads.timer.isProbeDue, raft.leader != nil else { return }
         let read = ReadID(reads.lastID + 1)
         do throws(ReadRefusal) {
             try raft.readIndex(read)
             reads.lastID = read.rawValue
             reads.requested[read] = reads.unsent
-            reads.unsent = []
+            (reads.unsent, reads.timer.isProbeDue) = ([], false)
+            timeLatestRead()
         } catch {
             // The reads stay in `unsent` for a later attempt: there is no leader, or too many reads are in progress.
             return
@@ -79,6 +81,7 @@ extension ReplicaCore {
 
     mutating func handleReadResult(_ result: ReadResult) {
         guard let waiting = reads.requested.removeValue(forKey: result.id) else { return }
+        noteAnswer(result)
         // No index means that leadership changed, so the reads are requested again.
         guard let index = result.index else { return reads.unsent += waiting }
         // `lacksState` is true while the state is still being loaded or is known to be wrong.
@@ -100,7 +103,9 @@ extension ReplicaCore {
 
     /// Fails the reads that have waited too long.
     mutating func expireReads() {
-        let cutoff = now - (raft.leader == nil ? limits.holdMilliseconds : limits.requestTimeoutMilliseconds)
+        var timeout = raft.leader == nil ? limits.holdMilliseconds : limits.requestTimeoutMilliseconds
+        if reads.timer.overdue == .noAnswer { timeout = min(timeout, limits.holdMilliseconds) }
+        let cutoff = now - timeout
         for read in reads.takeExpired(cutoff) { output.reads.append((read.ticket, .noLeader)) }
     }
 

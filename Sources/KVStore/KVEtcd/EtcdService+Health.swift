@@ -1,5 +1,5 @@
-// The gRPC health service (grpc.health.v1). A member is SERVING while it has a leader and its state is not known to be
-// corrupt. The status is polled every 100 ms, so watchers may miss a shorter change.
+// The gRPC health service (grpc.health.v1). A member is SERVING while its reads are being confirmed. The status is
+// polled every 100 ms, so watchers may miss a shorter change.
 import KVReplica
 import NetGRPC
 import Protobuf
@@ -35,7 +35,7 @@ final class HealthWatch: Sendable {
         case notServing = 2
         case unknownService = 3
 
-        init(_ status: ReplicaStatus) { self = status.leader == nil || status.isQuarantined ? .notServing : .serving }
+        init(_ status: ReplicaStatus) { self = status.interruption == nil ? .serving : .notServing }
 
         /// The encoded response.
         var bytes: [UInt8] {

@@ -1,4 +1,4 @@
-// Implements etcd's `hasleader: true` call option: such calls end when this member has no leader, so that the client
+// Implements etcd's `hasleader: true` call option: such calls end when this member does not serve, so that the client
 // tries another member. A grace period keeps a normal election from ending them.
 import KVCore
 import KVReplica
@@ -18,9 +18,7 @@ final class LeaderWatch: Sendable {
 
     init(_ replica: Replica) {
         self.replica = replica
-        replica.onLeadership { [weak self] event in
-            if case .following(leader: nil) = event { self?.startGracePeriod() }
-        }
+        replica.onInterruption { [weak self] in self?.startGracePeriod() }
     }
 
     /// Registers a call that requires a leader. Returns false if it requires one and there is none.
@@ -33,13 +31,13 @@ final class LeaderWatch: Sendable {
         return true
     }
 
-    /// Whether there has been no leader for at least the grace period.
+    /// Whether no leader has confirmed reads for at least the grace period.
     private var isLeaderless: Bool {
-        guard let since = replica.leaderlessSince else { return false }
+        guard let since = replica.interruption?.since else { return false }
         return ContinuousClock.now - since >= Self.gracePeriod
     }
 
-    /// Called when the leader is lost. Starts the grace period, unless one is running.
+    /// Called when an interruption begins. Starts the grace period, unless one is running.
     private func startGracePeriod() {
         let isFirst = state.withLock { state in
             defer { state.isTimerRunning = true }
@@ -58,7 +56,7 @@ final class LeaderWatch: Sendable {
     /// Ends the calls if there was no leader for the whole grace period. Returns the time until the next check if the
     /// period has restarted because there was a leader meanwhile, and otherwise nil.
     private func checkGracePeriod() -> Duration? {
-        if let since = replica.leaderlessSince {
+        if let since = replica.interruption?.since {
             let remaining = Self.gracePeriod - (ContinuousClock.now - since)
             if remaining > .zero { return remaining + .milliseconds(10) }
         }
@@ -69,7 +67,7 @@ final class LeaderWatch: Sendable {
         }
         for call in calls { call.finish(EtcdStatus.noLeader) }
         // The leader may have been lost between the two checks.
-        if !hasExpired, replica.leaderlessSince != nil { startGracePeriod() }
+        if !hasExpired, replica.interruption != nil { startGracePeriod() }
         return nil
     }
 }

@@ -285,13 +285,30 @@ package final class Replica: Sendable {
     /// Equals `status.hasJoined`, without copying the whole status.
     package var hasJoined: Bool { loop.status.withLock { $0.hasJoined } }
 
-    /// Whether this member's disk keeps it behind the others. It stays true for a second, across the end of a slow sync.
-    package var isTrailing: Bool { loop.status.withLock { $0.lastTrailedAt }.map { .now - $0 < .seconds(1) } ?? false }
+    /// Why this member does not serve; nil while its reads are being confirmed.
+    package var interruption: Interruption? { loop.status.withLock { $0.interruption } }
 
-    /// The term of the leader with which this member is in contact; nil without a majority.
-    package var servingTerm: Term? { loop.status.withLock { $0.leader == nil || $0.mayBeDeposed ? nil : $0.term } }
+    /// `term` and `interruption` of the same moment.
+    package var service: (term: Term, interruption: Interruption?) {
+        loop.status.withLock { ($0.term, $0.interruption) }
+    }
 
-    /// Fails the requests that wait for a majority, unless there is one again.
+    /// See `ServiceRecord.lapses`. A single member has none, because its clients can go nowhere else.
+    package var lapses: UInt64 { loop.status.withLock { $0.members.count > 1 ? $0.service.lapses : 0 } }
+
+    /// The observer is called on the replica's thread when an interruption begins, and at once during one.
+    package func onInterruption(_ observe: @escaping @Sendable () -> Void) {
+        loop.post(
+            .run { loop in
+                loop?.interruptionObservers.append(observe)
+                if loop?.status.withLock({ $0.interruption }) != nil { observe() }
+            })
+    }
+
+    /// See `ReplicaCore.doubtLeader`.
+    package func doubtLeader() { loop.post(.run { $0?.core.doubtLeader() }) }
+
+    /// Fails the requests that wait for a majority, unless reads are being confirmed again.
     package func abandonRequests() { loop.post(.run { $0?.core.abandonRequests() }) }
 
     /// Equals `status.leaderlessSince`, without copying the whole status.

@@ -13,7 +13,6 @@ extension ReplicaLoop {
     /// copy, as in `readCore`.
     func publishStatus(_ core: inout ReplicaCore) {
         let numbers = core.numbers
-        if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }
         counters.appliedTotal = numbers.appliedIndex.rawValue
         counters.changes = core.changes
         counters.readsByLeaseTotal = core.raft.leaseCounters.reads
@@ -22,6 +21,14 @@ extension ReplicaLoop {
             copy(numbers, of: &core, into: &status)
         }
         hasNewMembers = false
+        publishService(&core)
+    }
+
+    /// Also runs before a round's outputs, so that a request which they release finds the lapse that has held it.
+    func publishService(_ core: inout ReplicaCore) {
+        let obstacle = core.judgeReads(), term = core.raft.term
+        let hasBegun = status.withLock { $0.service.observe(obstacle, term: term, now: .now) }
+        if hasBegun { for observe in interruptionObservers { observe() } }
     }
 
     private func updateMembers(_ status: inout ReplicaStatus, _ leader: PeerID?) {
@@ -42,11 +49,9 @@ extension ReplicaLoop {
         status.appliedIndex = numbers.appliedIndex
         status.revision = numbers.revision
         status.compactRevision = numbers.compactRevision
-        status.leaderlessSince = leaderlessSince
-        status.mayBeDeposed = core.raft.mayBeDeposed
+        status.leaderlessSince = numbers.leader == nil ? status.leaderlessSince ?? .now : nil
         status.syncSeconds = Double(core.raft.sustainedSyncTicks) * Double(core.limits.tickMilliseconds) / 1000
         status.writeDelayMilliseconds = Int64(core.raft.writeDelayTicks) * core.limits.tickMilliseconds
-        if core.raft.isTrailing { status.lastTrailedAt = .now }
         status.stateTroubles = numbers.stateTroubles
         // `lag` is the number of committed entries that are not applied yet. A quarantined state is wrong or damaged.
         status.isBehind = numbers.isQuarantined || core.isLoadingState || numbers.lag > 1000

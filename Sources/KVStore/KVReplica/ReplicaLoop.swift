@@ -61,7 +61,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var counters = ReplicaCounters()
     /// The leader at the last change.
     private var lastLeader: PeerID?
-    var leaderlessSince: ContinuousClock.Instant? = .now
+    var interruptionObservers: [@Sendable () -> Void] = []
     private(set) var members: [ReplicaMember] = []
     /// Whether `members` has changed since the status was last published.
     var hasNewMembers = true
@@ -117,8 +117,7 @@ final class ReplicaLoop: @unchecked Sendable {
             joins: configuration.joins)
         let path = configuration.dataDirectory
         foundingMark = try awaitsFoundingCheck && !configuration.joins ? .readOrCreate(path) : FoundingMark(path)
-        status = Mutex(
-            ReplicaStatus(id: configuration.id, name: configuration.name, isWitness: configuration.raft.isWitness))
+        status = Mutex(ReplicaStatus(configuration))
         published = Mutex(PublishedSnapshot(core.snapshot))
         if folder.log.unreadableBytes > 0 {
             configuration.logger.error(
@@ -329,6 +328,7 @@ extension ReplicaLoop {
         var isRoundUsedUp = false
         let now = Clock.milliseconds()
         core.advance(to: now)
+        publishService(&core)
         while !isRoundUsedUp, let output = takeOutput() {
             perform(output)
             isRoundUsedUp = mustYield(since: now)

@@ -67,14 +67,13 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
-    /// Whether this member leads, but has heard no majority for an election's timeout.
-    package var mayBeDeposed: Bool = false
+    var service: ServiceRecord
+    /// Why this member does not serve; nil while its reads are being confirmed.
+    package var interruption: Interruption? { service.interruption }
     /// See `RaftCore.writeDelayTicks`.
     package var writeDelayMilliseconds: Int64 = 0
     /// See `RaftCore.sustainedSyncTicks`.
     package var syncSeconds: Double = 0
-    /// When this member's disk last kept it behind the others.
-    var lastTrailedAt: ContinuousClock.Instant?
     /// Whether more than 1000 committed entries are not applied yet, or the state is quarantined or still being read.
     package var isBehind = false
     /// The members with a wrong state, as far as this member knows.
@@ -107,10 +106,9 @@ package struct ReplicaStatus: Sendable {
     package var entryVersion = EntryFormat.oldest
     package var counters = ReplicaCounters()
 
-    package init(id: PeerID, name: String, isWitness: Bool = false) {
-        self.isWitness = isWitness
-        self.id = id
-        self.name = name
+    init(_ configuration: ReplicaConfiguration) {
+        (id, name, isWitness) = (configuration.id, configuration.name, configuration.raft.isWitness)
+        service = ServiceRecord(limits: configuration.limits, settings: configuration.raft, now: .now)
     }
 }
 

@@ -6,6 +6,7 @@ import Health
 import KVReplica
 import Logging
 import NIOCore
+import Objects
 import Operations
 import Synchronization
 import System
@@ -68,8 +69,7 @@ final class AddressOfferer: Sendable {
         }
         guard isDue else { return }
         let offer: AddressOffer? = serving.names.sharedAddress.map { address in
-            let hasLeader: Bool = replica.leaderlessSince.map { .now - $0 < .seconds(1) } ?? true
-            let serves: Bool = !hangs && hasLeader && replica.hasJoined && !replica.isTrailing && keys.problem == nil
+            let serves: Bool = !hangs && replica.outage == nil && replica.hasJoined && keys.problem == nil
             return AddressOffer(address, end: serves ? now + AddressOffer.milliseconds : 0)
         }
         state.withLock { if !$0.timers.isEmpty { publish(offer, &$0) } }

@@ -54,7 +54,7 @@ package final class MasterNode: Sendable {
     /// Keeps this master from serving while it lacks the key of a stored value.
     private let keyCheck = KeyCheck()
     private let cacheStatus = CacheStatus()
-    /// Asks clients to reconnect while this master knows no leader.
+    /// Asks clients to reconnect while this master does not serve.
     private let clientDisconnector: ClientDisconnector
     /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
     private let loopbackClient: RESTClient

@@ -12,6 +12,7 @@ import KVReplica
 import NIOCore
 import NetHTTP
 import NetPKI
+import Objects
 import Operations
 import ProcessLog
 import Raft
@@ -74,8 +75,8 @@ struct MasterService: HTTPService {
             return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
         }
         if HeartbeatService.isPermitted(request) {
-            // The other masters must not send workers to this one before it serves.
-            if request.path == Rebalancer.path, let reason = notServingReason {
+            // The other masters must not send workers to this one unless it serves.
+            if request.path == Rebalancer.path, let reason = notServingReason ?? replica.outage?.reason {
                 return WaitingService.respond(to: request, response, reason)
             }
             return heartbeats.respond(to: request, response)

@@ -2,6 +2,7 @@
 // and what it refused is repeated elsewhere.
 import API
 import APIServer
+import KVCore
 import KVReplica
 import NIOCore
 import NetHTTP
@@ -20,7 +21,7 @@ private final class CutOffMaster: Sendable {
     init(_ whole: TestServer, leaderless: Duration = .zero, dismissesFirst: Bool = false) async throws {
         let dismiss = Mutexed<@Sendable () -> Void> {}
         let store = CutOffStore(
-            replica: whole.replica, leaderlessSince: .now - leaderless,
+            replica: whole.replica, interruption: Interruption(.noLeader, since: .now - leaderless, patience: .zero),
             beforeRefusal: { if dismissesFirst { dismiss.value() } })
         let api = APIServer(
             APIServerConfiguration(name: "m2"), store: store, schema: SchemaTable(), policy: whole.policy,

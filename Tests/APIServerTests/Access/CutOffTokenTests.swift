@@ -12,10 +12,10 @@ import Testing
 struct CutOffStore: ReplicatedStore {
     let replica: Replica
     var isQuarantined = false
-    var leaderlessSince: ContinuousClock.Instant? = .now
+    var interruption: Interruption? = Interruption(.noLeader, since: .now, patience: .zero)
     /// Runs before each refusal.
     var beforeRefusal: @Sendable () -> Void = {}
-    var isLeaderless: Bool { true }
+    var lapses: UInt64 { 0 }
     var isBehind: Bool { false }
     var refusesGrowth: Bool { false }
 

@@ -206,8 +206,8 @@ final class StoreMember: ReplicatedStore, @unchecked Sendable {
 
     func cancel(_ watch: WatchID) { watches.removeAll { $0.id == watch } }
 
-    var leaderlessSince: ContinuousClock.Instant? { hasLeader ? nil : .now }
-    var isLeaderless: Bool { !hasLeader }
+    var interruption: Interruption? { hasLeader ? nil : Interruption(.noLeader, since: .now, patience: .zero) }
+    var lapses: UInt64 { 0 }
     var isBehind: Bool { false }
     var isQuarantined: Bool { false }
     var refusesGrowth: Bool { false }

@@ -60,7 +60,7 @@ extension APIServer {
         }
         switch need {
         case .local: return done(.success(Judged(user: user, state: .unjudged)))
-        case .confirmedIfPossible where objects.store.isLeaderless || objects.store.isTrailing: return decideLocally()
+        case .confirmedIfPossible where objects.store.outage != nil: return decideLocally()
         case .confirmedIfPossible, .confirmed: break
         }
         objects.confirmer.confirm { result in

@@ -41,7 +41,7 @@ extension APIServer {
             if let access { handler(access) } else { response.send(unauthorized) }
         }
         let unconfirmed: MonitorAccess? = local.caller == nil ? nil : .summary
-        if objects.store.isLeaderless || objects.store.isTrailing { return answer(unconfirmed) }
+        if objects.store.outage != nil { return answer(unconfirmed) }
         let deadline: Scheduled<Void> = response.eventLoop.scheduleTask(in: Self.confirmationTimeMax) {
             answer(unconfirmed)
         }

@@ -1,8 +1,9 @@
 // The health endpoints `/healthz`, `/livez` and `/readyz`, with `verbose`, `exclude` and a path per check, as in
 // kube-apiserver. Liveness never depends on other masters, because a restart cannot restore a majority. A response
-// header tells load balancers whether this master has a leader.
+// header tells load balancers whether this master serves.
 import API
 import KVCore
+import KVReplica
 import NIOCore
 import NetHTTP
 import Objects
@@ -23,10 +24,10 @@ struct HealthChecks: Sendable {
     var terms: TermExchange?
     /// Records the result of each check for `/metrics/slis`.
     let results = HealthResults()
-    /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
+    /// How long an interruption must last before health responses also carry `retry-after`. Older load
     /// balancers ignore `LeaderHeader` and close their connections when they see `retry-after`. The delay gives
     /// `ClientDisconnector` time to ask the clients to reconnect first.
-    private static let leaderlessGracePeriod = Duration.seconds(3)
+    private static let retryAfterDelay = Duration.seconds(3)
 
     /// The checks of each endpoint, under kube-apiserver's names. `ping` fails by giving no answer.
     private static let checks: [String: [String]] = [
@@ -40,7 +41,6 @@ struct HealthChecks: Sendable {
     private static let storeChecks: Set<String> = ["etcd", "etcd-readiness", "informer-sync"]
     private static let unsyncedReason: String = "this master has not caught up with the cluster's state yet"
     private static let withheldReason = "reason withheld"
-    private static let trailingReason: String = "this master's disk hangs, or is far slower than the others'"
     private static let noLeaderReason: String = "this master reaches no leader"
     private static let noSpaceReason =
         "writes that need room are refused: the store is at its limit, or too many masters' disks are nearly full"
@@ -86,9 +86,7 @@ struct HealthChecks: Sendable {
     /// Passes on why this master cannot confirm its state; nil if it can, or if no selected check asks.
     private func checkStore(isNeeded: Bool, _ done: @escaping @Sendable (String?) -> Void) {
         guard isNeeded else { return done(nil) }
-        // A read would wait for the disk, or for a leader.
-        if store.isTrailing { return done(Self.trailingReason) }
-        if store.isLeaderless { return done(Self.noLeaderReason) }
+        if let outage = store.outage { return done("this master does not serve: \(outage.reason)") }
         confirmer.confirm { result in
             if case .success = result { done(nil) } else { done(Self.noLeaderReason) }
         }
@@ -134,12 +132,10 @@ struct HealthChecks: Sendable {
         return leaderHeaders + [(LeaderHeader.termName, "\(term)")]
     }
 
-    /// The headers that tell load balancers whether this master has a leader.
+    /// The headers that tell load balancers whether this master serves.
     private var leaderHeaders: [(String, String)] {
-        guard let since = store.leaderlessSince else {
-            return [(LeaderHeader.name, store.isTrailing ? LeaderHeader.none : LeaderHeader.known)]
-        }
+        guard let since = store.interruption?.since else { return [(LeaderHeader.name, LeaderHeader.known)] }
         let headers = [(LeaderHeader.name, LeaderHeader.none)]
-        return .now - since < Self.leaderlessGracePeriod ? headers : headers + [("retry-after", "1")]
+        return .now - since < Self.retryAfterDelay ? headers : headers + [("retry-after", "1")]
     }
 }

@@ -34,7 +34,8 @@ extension ResourceStore {
         _ call: WriteCall, reading: WriteCall? = nil, _ plan: @Sendable (KVView) throws(StatusError) -> WritePlan
     ) async throws(StatusError) -> WriteOutcome {
         var attempts = Attempts(
-            hold: WriteHold(call.state, window: conflictRetryWindow, now: .now), turn: WriteTurn(server: serverID))
+            hold: WriteHold(call.state, window: conflictRetryWindow, isInProcess: call.isInProcess, now: .now),
+            turn: WriteTurn(server: serverID))
         defer { remove(attempts.turn.tickets.map { KeyRange($0) }) }
         var hasWaited = false
         while true {
@@ -43,7 +44,7 @@ extension ResourceStore {
             recordAuditAnnotations(finalPlan)
             guard var txn = finalPlan.txn else { return finalPlan.outcome }
             if let since = attempts.hold.since, await isOvertaken(call, since: since, view) {
-                throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
+                throw Status.timeout("the request was held up and others wrote meanwhile; nothing was written")
             }
             txn.isPartOfDeletion = finalPlan.isPartOfDeletion(in: view)
             attempts.turn.charged = finalPlan.charge.map { QuotaLedger.keys(of: $0, view) } ?? []
@@ -103,7 +104,7 @@ extension ResourceStore {
                 ahead.removeAll { view.stored($0) == nil }
                 revision = view.revision
             }
-            attempts.hold.step(to: revision, now: .now)
+            attempts.hold.step(to: revision, lapses: store.lapses, now: .now)
             guard let first = ahead.first, let last = ahead.last else { return }
             try attempts.checkMayGoOn()
             let began = ContinuousClock.now
@@ -163,7 +164,7 @@ extension ResourceStore {
         let consultation = call.consultation
         while true {
             let view = call.state.view()
-            attempts.hold.step(to: view.revision, now: .now)
+            attempts.hold.step(to: view.revision, lapses: store.lapses, now: .now)
             try await convertStoredObject(reading, view)
             do {
                 let planned = try await policy.access.runWithWebhooks(using: consultation.access) {

@@ -140,8 +140,7 @@ final class HealthWatch: Sendable {
 
     /// Why this master's copy of the state may be old; nil if it keeps up.
     private func lag(_ status: ReplicaStatus) -> String? {
-        if replica.isTrailing { return "its disk hangs, or is far slower than the others'" }
-        if status.leaderlessSince != nil { return "it reaches no leader" }
+        if let interruption = status.interruption { return interruption.reason }
         return status.isBehind ? "it has not caught up with the cluster's state" : nil
     }
 

@@ -98,9 +98,8 @@ package final class EncryptedStore: ReplicatedStore {
         try await store.grantLease(ttlSeconds: ttlSeconds)
     }
 
-    package var leaderlessSince: ContinuousClock.Instant? { store.leaderlessSince }
-    package var isTrailing: Bool { store.isTrailing }
-    package var isLeaderless: Bool { store.isLeaderless }
+    package var interruption: Interruption? { store.interruption }
+    package var lapses: UInt64 { store.lapses }
     package var isBehind: Bool { store.isBehind }
     package var isQuarantined: Bool { store.isQuarantined }
     package var refusesGrowth: Bool { store.refusesGrowth }

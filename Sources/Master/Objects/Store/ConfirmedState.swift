@@ -12,6 +12,8 @@ package struct ConfirmedState: Sendable {
     /// This master's revision before and after the ReadIndex.
     package let revisionBefore: Revision
     package let revision: Revision
+    /// The store's `lapses` before the ReadIndex.
+    package let lapsesBefore: UInt64
     /// How long the ReadIndex took.
     package let wait: Duration
 
@@ -38,6 +40,7 @@ package final class StateConfirmer: Sendable {
     private struct Round {
         let askedAt: ContinuousClock.Instant
         let revisionBefore: Revision
+        let lapsesBefore: UInt64
         var waiters: [Waiter] = []
     }
 
@@ -63,9 +66,9 @@ package final class StateConfirmer: Sendable {
 
     /// Calls `done` once, on any thread. It must be quick.
     package func confirm(_ done: @escaping Completion) {
-        let (now, revision) = (ContinuousClock.now, store.view().revision)
+        let (now, lapses, revision) = (ContinuousClock.now, store.lapses, store.view().revision)
         let round = state.withLock { state -> Round? in
-            if state.next == nil { state.next = Round(askedAt: now, revisionBefore: revision) }
+            if state.next == nil { state.next = Round(askedAt: now, revisionBefore: revision, lapsesBefore: lapses) }
             state.next?.waiters.append(Waiter(done: done))
             if let since = state.runningSince, now - since < Self.gatheringTime { return nil }
             return state.beginNext(at: now)
@@ -96,7 +99,8 @@ package final class StateConfirmer: Sendable {
                 return state.beginNext(at: now)
             }
             let confirmed = ConfirmedState(
-                store: store, revisionBefore: round.revisionBefore, revision: revision, wait: now - round.askedAt)
+                store: store, revisionBefore: round.revisionBefore, revision: revision,
+                lapsesBefore: round.lapsesBefore, wait: now - round.askedAt)
             let result = outcome.map { confirmed }.mapError { StoreRefusal.status($0) }
             for waiter in waiters { waiter.done(result) }
             if let next { run(next) }

@@ -30,7 +30,7 @@ package enum Freshness: Sendable, Hashable {
     }
 }
 
-/// A view, and whether it may be stale because there is no leader.
+/// A view, and whether it may be stale because this member does not serve.
 package struct ReadView: Sendable {
     package var view: KVView
     package var isStale: Bool
@@ -83,17 +83,17 @@ extension ReplicatedStore {
         }
     }
 
-    /// Reads from memory. Only a member that has a leader and lags far behind it catches up first.
+    /// Reads from memory. Only a member that serves and lags far behind its leader catches up first.
     private func readAny(_ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
-        let leaderless = isLeaderless
-        if leaderless || !isBehind { return done(.success(ReadView(view: view(), isStale: leaderless))) }
+        let isStale = outage != nil
+        if isStale || !isBehind { return done(.success(ReadView(view: view(), isStale: isStale))) }
         afterBarrier(done) { .success(ReadView(view: view(), isStale: false)) }
     }
 
     private func readAtLeast(_ revision: Revision, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void)
     {
         let latest = view()
-        if latest.revision >= revision { return done(.success(ReadView(view: latest, isStale: isLeaderless))) }
+        if latest.revision >= revision { return done(.success(ReadView(view: latest, isStale: outage != nil))) }
         afterBarrier(done) {
             let latest = view()
             if latest.revision >= revision { return .success(ReadView(view: latest, isStale: false)) }

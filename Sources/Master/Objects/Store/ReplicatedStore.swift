@@ -23,12 +23,10 @@ package protocol ReplicatedStore: Sendable {
     func cancel(_ watch: WatchID)
     /// Creates a lease. Keys that are attached to the lease are deleted when it expires.
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID
-    /// The time since which no leader has been known; nil while there is one.
-    var leaderlessSince: ContinuousClock.Instant? { get }
-    /// Whether there has been no leader for longer than requests wait for one.
-    var isLeaderless: Bool { get }
-    /// Whether this peer's disk hangs or is far slower than the others', so that its clients should go to them.
-    var isTrailing: Bool { get }
+    /// Why this peer does not serve; nil while its reads are being confirmed.
+    var interruption: Interruption? { get }
+    /// Grows whenever a balancer may have taken this peer's clients away without telling it.
+    var lapses: UInt64 { get }
     /// Whether this peer lags too far behind to answer from memory.
     var isBehind: Bool { get }
     /// Whether this peer's state is missing or wrong: no read may use it before the peer has received a new one.
@@ -45,13 +43,15 @@ package protocol ReplicatedStore: Sendable {
 
 /// The default implementations, for a store without encryption.
 extension ReplicatedStore {
-    package var isTrailing: Bool { false }
     package var opener: (any ValueOpener)? { nil }
     package func sealed(_ txn: Txn) async throws(StatusError) -> Txn { txn }
     package func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8] { value }
 }
 
 extension ReplicatedStore {
+    /// The interruption, if it has lasted so long that no request should wait for its end.
+    package var outage: Interruption? { interruption.flatMap { .now >= $0.outageAt ? $0 : nil } }
+
     /// The event with its values decrypted.
     package func opened(_ event: KVEvent) -> KVEvent {
         guard event.isEncrypted, let opener else { return event }

@@ -1,0 +1,86 @@
+// The one signal that says whether a member serves (decision 0070), made from the core's `ReadObstacle` and the time.
+// Balancers, the shared address, health checks and the dismissal of clients all read it. No I/O.
+import KVCore
+import Raft
+
+/// A time in which a member's reads are not confirmed.
+package struct Interruption: Hashable, Sendable {
+    /// The present cause. It may change during an interruption.
+    package fileprivate(set) var obstacle: ReadObstacle
+    package let since: ContinuousClock.Instant
+    /// From this time on the interruption is an *outage*: the member no longer expects it to end soon.
+    package fileprivate(set) var outageAt: ContinuousClock.Instant
+
+    package init(_ obstacle: ReadObstacle, since: ContinuousClock.Instant, patience: Duration) {
+        (self.obstacle, self.since, outageAt) = (obstacle, since, since + patience)
+    }
+
+    /// Completes a sentence about a master.
+    package var reason: String {
+        switch obstacle {
+        case .noLeader, .doubt: "it reaches no leader"
+        case .noAnswer: "it hears its leader, but gets no answer from it"
+        case .oldState: "it has not caught up with the cluster's state"
+        case .slowDisk: "its disk hangs, or is far slower than the others'"
+        }
+    }
+}
+
+package struct ServiceRecord: Sendable {
+    /// A balancer closes the connections of a master that is silent for 100 ms during an election, or else for 600 ms.
+    /// The second limit is lower here, because a follower notices a silence up to 300 ms late.
+    private static let silenceInElectionMax: Duration = .milliseconds(100)
+    private static let silenceMax: Duration = .milliseconds(400)
+
+    private let patience: Duration
+    private let heartbeat: Duration
+    private let electionTimeout: Duration
+    /// nil while the member serves.
+    package private(set) var interruption: Interruption?
+    /// Grows whenever a balancer may have taken this member's clients away without telling it.
+    package private(set) var lapses: UInt64 = 0
+    private var servedTerm: Term = .zero
+    private var observedAt: ContinuousClock.Instant
+    /// Since when the member has had no contact with a majority.
+    private var silentSince: ContinuousClock.Instant?
+    /// The last time at which a silence had lasted for `silenceInElectionMax`.
+    private var lastSilence: ContinuousClock.Instant?
+
+    /// A member starts without a leader.
+    package init(limits: ReplicaLimits, settings: RaftSettings, now: ContinuousClock.Instant) {
+        patience = .milliseconds(limits.patienceMilliseconds)
+        heartbeat = .milliseconds(Int64(settings.heartbeatTicks) * limits.tickMilliseconds)
+        electionTimeout = .milliseconds(Int64(settings.electionTicksMin) * limits.tickMilliseconds)
+        (interruption, observedAt) = (Interruption(.noLeader, since: now, patience: patience), now)
+    }
+
+    /// Call this in every round of the replica's loop. Returns whether an interruption has begun.
+    @discardableResult
+    package mutating func observe(_ obstacle: ReadObstacle?, term: Term, now: ContinuousClock.Instant) -> Bool {
+        countLapse(obstacle, term: term, now: now)
+        observedAt = now
+        guard let obstacle else {
+            (interruption, servedTerm) = (nil, term)
+            return false
+        }
+        let hasBegun = interruption == nil
+        var current = interruption ?? Interruption(obstacle, since: now, patience: patience)
+        current.obstacle = obstacle
+        // The core reports these only after a second or more.
+        if obstacle == .noAnswer || obstacle == .slowDisk { current.outageAt = min(current.outageAt, now) }
+        interruption = current
+        return hasBegun
+    }
+
+    /// A silence is a time without a majority, or one in which this process stood still.
+    private mutating func countLapse(_ obstacle: ReadObstacle?, term: Term, now: ContinuousClock.Instant) {
+        let isSilent = obstacle == .noLeader || obstacle == .doubt || obstacle == .noAnswer
+        // Only a transfer of leadership raises the term before a timeout has passed.
+        if isSilent, silentSince == nil { silentSince = term == servedTerm ? now - electionTimeout : now }
+        let silence = max(now - observedAt - heartbeat, now - (silentSince ?? now))
+        if !isSilent { silentSince = nil }
+        if silence >= Self.silenceInElectionMax { lastSilence = now }
+        guard let lastSilence, now - lastSilence <= Self.silenceMax else { return }
+        if silence >= Self.silenceMax || term != servedTerm { lapses += 1 }
+    }
+}

@@ -1,0 +1,38 @@
+// Decides when a master that does not serve sends its clients away: at once if a balancer knows a better master, and
+// otherwise at growing intervals from the beginning of an outage on. No I/O.
+import KVCore
+import KVReplica
+import Raft
+
+package struct DismissalPlan: Sendable {
+    private static let pauseMin: Duration = .seconds(1)
+    private static let pauseMax: Duration = .seconds(30)
+
+    /// The time for which other masters may still believe in a lost leader.
+    private let electionTimeoutMax: Duration
+    /// The beginning of the interruption in which a balancer's word last sent the clients away.
+    private var yieldedIn: ContinuousClock.Instant?
+    private var lastDismissal: ContinuousClock.Instant?
+
+    package init(electionTimeoutMax: Duration) { self.electionTimeoutMax = electionTimeoutMax }
+
+    /// Whether to send away the clients and their waiting requests, because another master serves in the term
+    /// `elsewhere`. It is true at most once in an interruption.
+    package mutating func yields(
+        to elsewhere: Term, from own: Term, in interruption: Interruption, now: ContinuousClock.Instant
+    ) -> Bool {
+        let hasLasted = interruption.obstacle != .doubt && now - interruption.since > electionTimeoutMax
+        let isLeftBehind = elsewhere == own ? hasLasted || now >= interruption.outageAt : elsewhere > own
+        guard isLeftBehind, yieldedIn != interruption.since else { return false }
+        yieldedIn = interruption.since
+        return true
+    }
+
+    /// When the clients are next asked to reconnect. The pause equals the length of the interruption so far.
+    package func nextDismissal(in interruption: Interruption) -> ContinuousClock.Instant {
+        guard let lastDismissal, lastDismissal >= interruption.since else { return interruption.outageAt }
+        return lastDismissal + min(max(lastDismissal - interruption.since, Self.pauseMin), Self.pauseMax)
+    }
+
+    package mutating func noteDismissal(at now: ContinuousClock.Instant) { lastDismissal = now }
+}

@@ -1,0 +1,44 @@
+// When a master that does not serve sends its clients away.
+import APIServer
+import KVCore
+import KVReplica
+import Raft
+import Testing
+
+@Suite struct DismissalPlanTests {
+    private let start: ContinuousClock.Instant = .now
+    private func at(_ milliseconds: Int) -> ContinuousClock.Instant { start + .milliseconds(milliseconds) }
+
+    private func interruption(_ obstacle: ReadObstacle, from milliseconds: Int = 0) -> Interruption {
+        Interruption(obstacle, since: at(milliseconds), patience: .seconds(1))
+    }
+
+    @Test func `a leader yields once in each interruption, also if it has kept its role in between`() {
+        var plan = DismissalPlan(electionTimeoutMax: .milliseconds(300))
+        let yields = [(0, 10), (0, 50), (5000, 5010)].map { since, now in
+            plan.yields(to: Term(6), from: Term(5), in: interruption(.doubt, from: since), now: at(now))
+        }
+        #expect(yields == [true, false, true])
+    }
+
+    @Test(arguments: [
+        (ReadObstacle.noLeader, 5, 200, false), (.noLeader, 5, 400, true), (.doubt, 5, 400, false),
+        (.noAnswer, 5, 1000, true), (.oldState, 5, 400, true), (.noLeader, 4, 5000, false)
+    ])
+    func `a master yields to its own term only when the others would have noticed a lost leader`(
+        obstacle: ReadObstacle, elsewhere: Int, now: Int, expected: Bool
+    ) {
+        var plan = DismissalPlan(electionTimeoutMax: .milliseconds(300))
+        let yields = plan.yields(to: Term(UInt64(elsewhere)), from: Term(5), in: interruption(obstacle), now: at(now))
+        #expect(yields == expected)
+    }
+
+    @Test func `clients are dismissed at growing intervals, which begin anew with the next interruption`() {
+        var plan = DismissalPlan(electionTimeoutMax: .milliseconds(300))
+        for second in [1, 2, 4, 8, 16, 32, 62] {
+            #expect(plan.nextDismissal(in: interruption(.noLeader)) == at(1000 * second))
+            plan.noteDismissal(at: at(1000 * second))
+        }
+        #expect(plan.nextDismissal(in: interruption(.noLeader, from: 63_000)) == at(64_000))
+    }
+}
