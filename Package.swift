@@ -280,8 +280,8 @@ let package = Package(
         program(
             "chaos/chaos",
             uses: """
-                API APIClient CLinux ChaosCore Drill NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore
-                NIOPosix
+                API APIClient CLinux ChaosCore Drill LocalHosts NetHTTP NetPKI Worker ArgumentParser Crypto Logging
+                NIOCore NIOPosix
                 """),
         // Bench
         program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),

@@ -6,7 +6,8 @@ import Testing
     @Test(arguments: [
         ("kill", "kill@leader"), ("pause@worker", "pause@worker"), ("loss@m2", "loss@m2"),
         ("runtime", "runtime@worker"),
-        ("slow-disk@masters", "slow-disk@masters")
+        ("slow-disk@masters", "slow-disk@masters"), ("cut-outgoing", "cut-outgoing@follower"),
+        ("cut-incoming@leader", "cut-incoming@leader")
     ])
     func `a fault has a kind and a place`(_ text: String, _ meaning: String) throws {
         #expect(try #require(FaultChoice(text)).description == meaning)
@@ -19,6 +20,14 @@ import Testing
     func `words that are no fault are refused`(_ text: String) {
         #expect(FaultChoice(text) == nil)
         #expect(FaultPlan(words: ["kill", text], seed: 1) == nil)
+    }
+
+    @Test func `a fault can name each host of its cluster, and no other`() throws {
+        let hosts = ["m1", "m2", "m3", "m4", "m5"]
+        var plan = try #require(FaultPlan(words: ["kill@m5"], hosts: hosts, seed: 1))
+        #expect(!plan.touchesWorkers)
+        #expect(plan.next().map(\.description) == ["kill@m5"])
+        #expect(FaultPlan(words: ["kill@w1"], hosts: hosts, seed: 1) == nil)
     }
 
     @Test func `given faults strike in turn, joined ones together`() throws {

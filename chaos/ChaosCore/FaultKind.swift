@@ -4,6 +4,8 @@
 package enum FaultKind: String, CaseIterable, Sendable {
     case kill, power, pause, restart, leadership
     case isolate, deaf, mute, partition, loss, delay, far
+    case cutOutgoing = "cut-outgoing"
+    case cutIncoming = "cut-incoming"
     case slowDisk = "slow-disk"
     case longSyncs = "long-syncs"
     case hungDisk = "hung-disk"
@@ -29,6 +31,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .deaf: "the host sends, and receives nothing"
         case .mute: "the host receives, and sends nothing"
         case .partition: "a master and the other masters cannot reach each other; clients reach all"
+        case .cutOutgoing: "a master hears the other masters, but its messages to them are lost; clients reach all"
+        case .cutIncoming: "a master sends to the other masters, but their messages to it are lost; clients reach all"
         case .loss: "a fifth of all packets is lost"
         case .delay: "packets take 30 to 70 ms longer"
         case .slowDisk: "the store's disk hangs for 200 ms, again and again"
@@ -63,6 +67,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .restart: [.leader, .follower, .master, .masters, .worker, .workers, .all]
         case .leadership: [.leader]
         case .partition, .slowDisk, .longSyncs, .clock: [.leader, .follower, .master, .masters]
+        case .cutOutgoing, .cutIncoming: [.follower, .leader, .master, .masters]
         case .fullDisk, .hungDisk, .corrupt, .member: [.follower, .leader, .master]
         case .certificate, .runtime, .forwarding, .device, .routes, .tunnel, .flushedRules, .staleRules, .hungRuntime,
             .sandboxImage:
@@ -75,7 +80,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     package var stopsHost: Bool {
         switch self {
         case .kill, .power, .pause, .isolate, .deaf, .mute, .partition, .corrupt, .member, .certificate, .fullDisk,
-            .hungDisk, .clusterCable:
+            .hungDisk, .clusterCable, .cutOutgoing, .cutIncoming:
             true
         case .restart, .leadership, .loss, .delay, .far, .slowDisk, .longSyncs, .clock, .runtime: false
         case .forwarding, .device, .routes, .tunnel, .flushedRules, .staleRules, .hungRuntime, .sandboxImage,
@@ -102,7 +107,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// The least time in which the fault has its effect.
     package var millisecondsMin: Int {
         switch self {
-        case .slowDisk, .fullDisk, .clock, .certificate: 4000
+        case .slowDisk, .fullDisk, .clock, .certificate, .cutOutgoing, .cutIncoming: 4000
         // Longer than a node's grace period.
         case .far, .longSyncs, .hungDisk: 12_000
         // Longer than the verdict may stay ok.
@@ -161,7 +166,7 @@ package struct FaultChoice: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The hosts of the development cluster.
+    /// The hosts of a development cluster of the default shape.
     package static let hosts = ["m1", "m2", "m3", "w1", "w2"]
 
     package var description: String {
@@ -223,14 +228,18 @@ package struct FaultPlan: Sendable {
     }
 
     /// `all`, or words such as `kill`, `pause@worker`, `kill@leader+loss@all`. nil: a word is none of these.
-    package init?(words: [String], kinds: [FaultKind] = FaultKind.allCases, seed: UInt64) {
+    package init?(
+        words: [String], kinds: [FaultKind] = FaultKind.allCases, hosts: [String] = FaultChoice.hosts, seed: UInt64
+    ) {
         if words == ["all"] {
             self.init(.random(kinds), seed: seed)
             return
         }
         var rounds: [[FaultChoice]] = []
         for word in words {
-            let choices = word.split(separator: "+", omittingEmptySubsequences: false).map { FaultChoice($0) }
+            let choices = word.split(separator: "+", omittingEmptySubsequences: false).map {
+                FaultChoice($0, hosts: hosts)
+            }
             guard choices.allSatisfy({ $0 != nil }), choices.count(where: { $0?.kind.usesWire == true }) < 2 else {
                 return nil
             }
@@ -246,6 +255,11 @@ package struct FaultPlan: Sendable {
         case .inTurn(let rounds): Set(rounds.flatMap { $0.map(\.kind) })
         case .random(let kinds): Set(kinds)
         }
+    }
+
+    package var touchesWorkers: Bool {
+        guard case .inTurn(let rounds) = source else { return true }
+        return rounds.joined().contains(where: \.touchesWorkers)
     }
 
     package mutating func next() -> [FaultChoice] {

@@ -151,7 +151,9 @@ package struct HealthLaw: Sendable {
 
     /// Whether a true verdict may still miss a failure of the application (decision 0068).
     private static func hidesWorkers(_ strike: Strike, at now: Moment) -> Bool {
-        let faults: [FaultChoice] = strike.name.split(separator: "+").compactMap { FaultChoice(String($0)) }
+        let faults: [FaultChoice] = strike.name.split(separator: "+").compactMap {
+            FaultChoice($0, hosts: FaultChoice.hosts + strike.hosts)
+        }
         guard let ended = strike.ended else {
             return faults.count > 1 && faults.contains(where: \.touchesMasters)
                 && now - strike.began < noticeMilliseconds + graceMilliseconds
@@ -161,7 +163,9 @@ package struct HealthLaw: Sendable {
     }
 
     private static func killsOneMaster(_ strike: Strike) -> Bool {
-        guard let choice = FaultChoice(strike.name), [.kill, .power].contains(choice.kind) else { return false }
+        guard let choice = FaultChoice(strike.name, hosts: strike.hosts), [.kill, .power].contains(choice.kind) else {
+            return false
+        }
         return strike.hosts.count == 1 && !choice.touchesWorkers && !choice.mayStopCluster
     }
 }

@@ -13,7 +13,7 @@ struct Chaos: AsyncParsableCommand {
 
     private static let help = """
         A fault is KIND or KIND@ROLE or KIND@HOST; '+' joins faults that strike together: kill, pause@worker, \
-        kill@leader+loss@all. Hosts are m1, m2, m3, w1, w2.
+        kill@leader+loss@all. Hosts are those of the cluster: m1, m2, w1 and so on.
 
         KINDS
 
@@ -50,14 +50,18 @@ struct Chaos: AsyncParsableCommand {
     var report: String?
 
     func validate() throws {
-        guard FaultPlan(words: faults, seed: 0) != nil else {
+        let (masters, workers) = try DevelopmentCluster.hosts()
+        guard let plan = FaultPlan(words: faults, hosts: masters + workers, seed: 0) else {
             throw ValidationError("no such faults: \(faults.joined(separator: " ")); see --help")
         }
         let length = (minutes ?? 0) * 60 + (hours ?? 0) * 3600
         guard count > 0, (1...100).contains(writers), (0...600_000).contains(calm), (0...1e7).contains(length),
             (1...3600).contains(scaleSeconds), (1...3600).contains(healSeconds)
         else { throw ValidationError("a number is out of range") }
-        _ = try kinds()
+        let needsWorkers = try kinds().contains(where: \.needsWorkers) || plan.touchesWorkers
+        guard !workers.isEmpty || !needsWorkers else {
+            throw ValidationError("this cluster has no workers: name faults of masters, and workloads without pods")
+        }
     }
 
     private func kinds() throws -> [WorkloadKind] {

@@ -35,7 +35,7 @@ struct ChaosRun: Sendable {
     func run() async throws -> RunRecord {
         try await wait(for: hosts.cluster, since: 0, seconds: settings.healSeconds)
         let kinds = try hosts.possibleKinds()
-        guard let plan = FaultPlan(words: settings.faults, kinds: kinds, seed: settings.seed) else {
+        guard let plan = FaultPlan(words: settings.faults, kinds: kinds, hosts: hosts.names, seed: settings.seed) else {
             throw ChaosError("no fault is left")
         }
         let cluster = try await hosts.prepare(plan.kinds) { cluster in
@@ -107,15 +107,19 @@ struct PreparedHosts: Sendable {
 
     init(_ cluster: DevelopmentCluster, _ faults: [String]) { (self.cluster, self.faults) = (cluster, faults) }
 
+    var names: [String] { cluster.masters + cluster.workers }
+
     /// Kinds that this machine can make. A kind that was asked for by its name must be possible.
     func possibleKinds() throws -> [FaultKind] {
         let (hasDisks, hasClocks) = (SmallDisk.isPossible, HostClock.isPossible)
-        let asked = FaultPlan(words: faults, seed: 0)?.kinds ?? []
+        let asked = FaultPlan(words: faults, hosts: names, seed: 0)?.kinds ?? []
         return try FaultKind.allCases.filter { kind in
             let lack: String? =
                 kind == .clock && !hasClocks
                 ? "install faketime"
-                : kind.needsDisk && kind != .power && !hasDisks ? "it needs loop devices and mkfs.ext4" : nil
+                : kind.needsDisk && kind != .power && !hasDisks
+                    ? "it needs loop devices and mkfs.ext4"
+                    : kind.needsPublicNetwork && cluster.workers.count < 2 ? "it needs two workers" : nil
             guard let lack else { return true }
             if faults != ["all"], asked.contains(kind) { throw ChaosError("\(kind.rawValue) is not possible: \(lack)") }
             say("left out: \(kind.rawValue): \(lack)")
@@ -133,7 +137,7 @@ struct PreparedHosts: Sendable {
         let needsDisks = kinds.contains(where: \.needsDisk) && SmallDisk.isPossible
         guard needsDisks || cluster.hasOwnClocks else { return cluster }
         say("masters are restarted, with disks and clocks that can be faulted")
-        for master in DevelopmentCluster.masters {
+        for master in cluster.masters {
             let disk = SmallDisk(cluster: cluster, master: master)
             if needsDisks && !disk.isMounted {
                 try await disk.moveIn()
@@ -149,7 +153,7 @@ struct PreparedHosts: Sendable {
     /// Undoes `prepare`, also after a run that failed half-way.
     func restore(_ kinds: Set<FaultKind>) async throws {
         if kinds.contains(where: \.needsPublicNetwork) { try await PublicNetwork(cluster: cluster).removeDevices() }
-        for master in DevelopmentCluster.masters {
+        for master in cluster.masters {
             let disk = SmallDisk(cluster: cluster, master: master)
             if disk.isMounted {
                 try await disk.moveOut()

@@ -69,7 +69,7 @@ struct FaultRounds: Sendable {
     }
 
     private mutating func hosts(_ target: FaultChoice.Target) async throws -> [String] {
-        let (masters, workers) = (DevelopmentCluster.masters, DevelopmentCluster.workers)
+        let (masters, workers) = (cluster.masters, cluster.workers)
         guard case .role(let role) = target else {
             if case .host(let host) = target { return [host] }
             return []

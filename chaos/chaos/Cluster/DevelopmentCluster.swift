@@ -7,6 +7,7 @@ import CLinux
 import Crypto
 import Foundation
 import Glibc
+import LocalHosts
 import Logging
 import NIOCore
 import NIOPosix
@@ -15,11 +16,11 @@ import NetPKI
 import Worker
 
 struct DevelopmentCluster: Sendable {
-    static let masters = ["m1", "m2", "m3"]
-    static let workers = ["w1", "w2"]
     /// The process that balances clients over the masters.
     static let balancer = "gateway"
 
+    let masters: [String]
+    let workers: [String]
     let folder: String
     /// `tern`
     let binary: String
@@ -31,6 +32,7 @@ struct DevelopmentCluster: Sendable {
 
     init() throws {
         folder = FileManager.default.currentDirectoryPath
+        (masters, workers) = try Self.hosts()
         let own = Files.parent(of: Files.readLink("/proc/self/exe") ?? "")
         binary = Files.exists("\(own)/tern") ? "\(own)/tern" : "\(folder)/.build/release/tern"
         // As `tern` names its namespaces.
@@ -39,13 +41,25 @@ struct DevelopmentCluster: Sendable {
         }.joined()
         guard Files.exists("\(folder)/.tern/port") else { throw ValidationError("no cluster runs here: make up") }
         guard geteuid() == 0 else { throw ValidationError("root is needed to fault hosts") }
+        guard masters.count >= 3 else { throw ValidationError("a cluster needs three masters to survive a fault") }
         try Files.makeDirectory(work)
+    }
+
+    /// The hosts that `tern up` has recorded in the current folder, or else its defaults.
+    static func hosts() throws -> (masters: [String], workers: [String]) {
+        let file = ".tern/shape"
+        guard let shape = Files.exists(file) ? ClusterShape(text: try Files.text(file)) : ClusterShape() else {
+            throw ValidationError("\(file) describes no cluster")
+        }
+        guard shape.hosting == .namespaces else { throw ValidationError("a cluster on loopback has no hosts to fault") }
+        return ((0..<shape.masters).map { "m\($0 + 1)" }, (0..<shape.workers).map { "w\($0 + 1)" })
     }
 
     /// For files of this program; `make down` removes it.
     var work: String { "\(folder)/.tern/chaos" }
     func store(_ master: String) -> String { "\(folder)/.tern/\(master)/store" }
-    static func address(_ host: String) -> String { "10.89.0.\(host.hasPrefix("m") ? 1 : 2)\(host.dropFirst())" }
+    static func address(_ host: String) -> String { "10.89.0.\((host.hasPrefix("m") ? 10 : 20) + number(host))" }
+    static func number(_ host: String) -> Int { Int(host.dropFirst()) ?? 0 }
 
     // MARK: clients
 
@@ -57,16 +71,16 @@ struct DevelopmentCluster: Sendable {
 
     /// A client for each master alone.
     func masterClients() throws -> [(name: String, client: RESTClient)] {
-        try switchClients(Self.masters) { "https://\($0):6443" }
+        try switchClients(masters) { "https://\($0):6443" }
     }
 
     /// A client of this port of each worker, without TLS.
     func workerClients(port: Int) throws -> [(node: String, client: RESTClient)] {
-        try switchClients(Self.workers) { "http://\($0):\(port)" }.map { (node: $0.name, client: $0.client) }
+        try switchClients(workers) { "http://\($0):\(port)" }.map { (node: $0.name, client: $0.client) }
     }
 
     mutating func addPublicClient() throws {
-        publicClient = try switchClients([Self.workers[0]]) { _ in "http://\(PublicNetwork.address):80" }[0].client
+        publicClient = try switchClients([workers[0]]) { _ in "http://\(PublicNetwork.address):80" }[0].client
     }
 
     /// The clients' thread is in the switch's network, from which the hosts are reached.
@@ -169,12 +183,15 @@ struct DevelopmentCluster: Sendable {
     func lack(_ client: RESTClient, since began: Double) async throws -> String? {
         let members = try await status()["members"]?.elements ?? []
         let answers = members.compactMap { $0["status"] }.filter { !$0.isNull }
-        guard answers.count == Self.masters.count else { return "\(answers.count) of 3 masters answer" }
+        guard answers.count == masters.count else { return "\(answers.count) of \(masters.count) masters answer" }
         guard let leader = answers[0]["leader"]?.string, answers.allSatisfy({ $0["leader"]?.string == leader }) else {
             return "the masters do not agree on a leader"
         }
         let voters = answers.map { ($0["members"]?.elements ?? []).count { $0["role"]?.string == "voter" } }
-        guard voters == [3, 3, 3] else { return "not all masters vote: \(voters)" }
+        guard voters.allSatisfy({ $0 == masters.count }) else { return "not all masters vote: \(voters)" }
+        if let reason = answers.lazy.compactMap({ $0["vitals", "unready"]?.string }).first {
+            return "a master does not serve: \(reason)"
+        }
         let applied = answers.map { $0["appliedIndex"]?.int ?? 0 }
         let behind = (applied.max() ?? 0) - (applied.min() ?? 0)
         guard behind < 2000 else { return "a master is \(behind) entries behind" }
@@ -183,7 +200,7 @@ struct DevelopmentCluster: Sendable {
 
     private func workersLack(_ client: RESTClient, since began: Double) async throws -> String? {
         let nodes = try await client.list(.nodes, namespace: nil, ListOptions()).items
-        for worker in Self.workers {
+        for worker in workers {
             let conditions = nodes.first { $0.name == worker }?["status", "conditions"]?.elements ?? []
             let ready = conditions.first { $0["type"]?.string == "Ready" }?["status"]?.string
             guard ready == "True" else { return "\(worker) is not ready" }

@@ -16,13 +16,16 @@ struct PublicNetwork: Sendable {
     let cluster: DevelopmentCluster
 
     static func port(_ worker: String) -> String { "\(worker)-public" }
-    private static func hardwareAddress(_ worker: String) -> String { "02:00:00:00:01:0\(worker.dropFirst())" }
+    private static func hardwareAddress(_ worker: String) -> String {
+        let number = DevelopmentCluster.number(worker)
+        return "02:00:00:00:01:\(number / 10)\(number % 10)"
+    }
 
     /// Connects the workers, and waits until the load balancer answers from the pods with the label `app=web`.
     func connect(_ client: RESTClient, namespace: String) async throws {
         try await removeDevices()
         try await run("sw", "ip link add \(Self.name) up type bridge; ip address add 10.89.0.161/27 dev \(Self.name)")
-        for (number, worker) in DevelopmentCluster.workers.enumerated() {
+        for (number, worker) in cluster.workers.enumerated() {
             let peer: String = "name eth1 address \(Self.hardwareAddress(worker)) netns \(cluster.networkPath(worker))"
             try await run("sw", "ip link add \(Self.port(worker)) master \(Self.name) up type veth peer \(peer)")
             try await run(worker, "ip address add 10.89.0.\(162 + number)/27 dev eth1; ip link set eth1 up")
@@ -38,7 +41,7 @@ struct PublicNetwork: Sendable {
     }
 
     func removeDevices() async throws {
-        for device in DevelopmentCluster.workers.map(Self.port) + [Self.name] {
+        for device in cluster.workers.map(Self.port) + [Self.name] {
             try await run("sw", "if ip link show dev \(device); then ip link delete dev \(device); fi")
         }
     }
@@ -47,7 +50,7 @@ struct PublicNetwork: Sendable {
     func holder() async throws -> String {
         guard await becomesServed() else { throw ChaosError("the load balancer \(Self.address) does not answer") }
         let entry: String = try await run("sw", "ip neighbour show \(Self.address) dev \(Self.name)")
-        guard let worker = DevelopmentCluster.workers.first(where: { entry.contains(Self.hardwareAddress($0)) }) else {
+        guard let worker = cluster.workers.first(where: { entry.contains(Self.hardwareAddress($0)) }) else {
             throw ChaosError("no worker holds the load balancer's address: \(entry)")
         }
         return worker

@@ -36,6 +36,8 @@ extension FaultKind {
         case .deaf: Deafness(site)
         case .mute: Muteness(site)
         case .partition: MastersPartition(site)
+        case .cutOutgoing: OneWayCut(site: site, direction: .outgoing)
+        case .cutIncoming: OneWayCut(site: site, direction: .incoming)
         case .loss: PacketLoss(site)
         case .delay: PacketDelay(site)
         case .far: PacketDelay(site, options: ["--delay", "100"])

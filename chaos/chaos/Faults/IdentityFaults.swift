@@ -86,7 +86,7 @@ struct MemberChange: Fault {
     @discardableResult
     private func ask(besides host: String, _ words: String...) async throws -> String {
         let cluster = site.cluster
-        let other = DevelopmentCluster.masters.first { $0 != host } ?? host
+        let other = cluster.masters.first { $0 != host } ?? host
         let command =
             [cluster.binary, "host", other, "--", cluster.binary, "member"] + words
             + [

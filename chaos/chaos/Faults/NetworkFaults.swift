@@ -43,10 +43,31 @@ struct MastersPartition: Fault {
     init(_ site: FaultSite) { self.site = site }
 
     func strike() async throws {
-        let addresses = DevelopmentCluster.masters.map(DevelopmentCluster.address).joined(separator: ", ")
+        let addresses = site.cluster.masters.map(DevelopmentCluster.address).joined(separator: ", ")
         try await site.each { host in
             try await site.cluster.filter(
                 host, incoming: "ip saddr { \(addresses) } drop", outgoing: "ip daddr { \(addresses) } drop")
+        }
+    }
+
+    func heal() async throws { try await site.each { try await site.cluster.unfilter($0) } }
+}
+
+/// Cuts a master off the others in one direction. A master sends its messages on connections that it has dialled, so a
+/// firewall that drops one direction's packets to the peer port leaves the other direction working.
+struct OneWayCut: Fault {
+    enum Direction { case outgoing, incoming }
+
+    private static let rule: String = "tcp dport 2380 drop"
+    let site: FaultSite
+    let direction: Direction
+
+    func strike() async throws {
+        try await site.each { host in
+            switch direction {
+            case .outgoing: try await site.cluster.filter(host, outgoing: Self.rule)
+            case .incoming: try await site.cluster.filter(host, incoming: Self.rule)
+            }
         }
     }
 

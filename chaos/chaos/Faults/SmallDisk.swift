@@ -64,7 +64,7 @@ struct SmallDisk: Sendable {
             mount -o loop '\(image)' '\(store)'
             """
         try await cluster.run(["sh", "-c", script])
-        for host in DevelopmentCluster.masters + DevelopmentCluster.workers where host != master {
+        for host in cluster.masters + cluster.workers where host != master {
             // Frees the loop device; a host that does not run has no mounts.
             _ = try await cluster.attempt([cluster.binary, "host", host, "--", "umount", store])
         }

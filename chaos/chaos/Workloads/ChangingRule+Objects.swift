@@ -23,10 +23,10 @@ extension ChangingRule {
     private var namespace: String { "\(WorkSite.namespace)-\(rawValue.lowercased().filter(\.isLetter))" }
 
     /// All that must exist, in the order of creation.
-    var objects: [Object] {
+    func objects(masters: [String]) -> [Object] {
         switch self {
         case .role, .binding:
-            [namespaceObject, roleObject, bindingObject] + DevelopmentCluster.masters.map { object(.configMaps, $0) }
+            [namespaceObject, roleObject, bindingObject] + masters.map { object(.configMaps, $0) }
         case .podSecurity: [namespaceObject, object(.serviceAccounts, "default")]
         case .limitRange: [namespaceObject, subject]
         }

@@ -26,11 +26,11 @@ final class Requests: Workload {
 
     func prepare() async throws {
         try await Deployments.prepareWeb(client)
-        for worker in DevelopmentCluster.workers {
+        for worker in site.cluster.workers {
             try await client.deleteIfThere(.pods, namespace: namespace, name: Self.podName(worker))
             _ = try await client.create(.pods, namespace: namespace, pod(on: worker))
         }
-        for worker in DevelopmentCluster.workers { try await waitForPod(worker) }
+        for worker in site.cluster.workers { try await waitForPod(worker) }
     }
 
     private func waitForPod(_ worker: String) async throws {
@@ -47,7 +47,7 @@ final class Requests: Workload {
     /// Reads what is new: the logs of containers that ended go when later ones end.
     func settle() async {
         let strikes = site.journal.strikes
-        for worker in DevelopmentCluster.workers {
+        for worker in site.cluster.workers {
             let pods = "\(site.cluster.folder)/.tern/\(worker)/pods"
             for pod in Files.names(in: pods) where pod.hasPrefix("\(namespace)_\(Self.podName(worker))_") {
                 let folder = "\(pods)/\(pod)/traffic"

@@ -22,7 +22,7 @@ final class Rules: Workload {
 
     func prepare() async throws {
         let client = try site.cluster.client()
-        for object in ChangingRule.allCases.flatMap(\.objects) {
+        for object in ChangingRule.allCases.flatMap({ $0.objects(masters: site.cluster.masters) }) {
             try await client.createIfMissing(object.resource, namespace: object.namespace, object.manifest)
         }
         await client.shutdown()

@@ -19,7 +19,7 @@ final class Verdicts: Workload {
     private static let calmMilliseconds: Int = 10_000
 
     private struct State {
-        var law: HealthLaw = HealthLaw(masters: DevelopmentCluster.masters)
+        var law: HealthLaw
         var applications: [(node: String, client: RESTClient)] = []
         /// When the last round began, and whether all masters said `ok` in it.
         var lastRound: (asked: Moment, isOK: Bool) = (-1, false)
@@ -27,12 +27,13 @@ final class Verdicts: Workload {
 
     private let site: WorkSite
     private let masters: [(name: String, client: RESTClient)]
-    private let state: Mutex<State> = Mutex(State())
+    private let state: Mutex<State>
     private var journal: Journal { site.journal }
 
     init(_ site: WorkSite) throws {
         self.site = site
         masters = try site.cluster.masterClients()
+        state = Mutex(State(law: HealthLaw(masters: site.cluster.masters)))
     }
 
     func prepare() async throws {

@@ -34,6 +34,8 @@ struct WorkSite: Sendable {
 enum WorkloadKind: String, CaseIterable {
     case registers, counters, deployments, requests, jobs, leases, kubectl, rules, health
 
+    var needsWorkers: Bool { [.deployments, .requests, .jobs].contains(self) }
+
     func make(_ site: WorkSite) throws -> any Workload {
         switch self {
         case .registers: try Registers(site)
