@@ -1,5 +1,4 @@
 // A master that can open no file waits, and goes on when it can again.
-import Operations
 import System
 import TestSupport
 import Testing
@@ -50,13 +49,5 @@ struct DescriptorShortageTests {
         try #require(!master.isGone, "\(master.log)")
         _ = Shell.run(script("prlimit --pid $(cat pid) --nofile=1024:"))
         try await eventually("the last object exists", logs: folder) { writer.log.contains("c9 created") }
-    }
-}
-
-struct PackageAdviceTests {
-    @Test func `only a machine that has apt-get is told to use it`() {
-        #expect(PackageAdvice.install(["age", "rclone"], hasApt: true) == "apt-get install age rclone")
-        let advice = PackageAdvice.install(["age", "rclone"], hasApt: false)
-        #expect(advice.contains("age rclone") && !advice.contains("apt"))
     }
 }

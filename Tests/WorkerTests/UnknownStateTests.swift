@@ -17,6 +17,18 @@ import TestSupport
 import Testing
 import Worker
 
+/// Runs the calling test again in a process of its own, where `body` may change the user or the limits. `words` are a
+/// part of its name.
+private func inOwnProcess(_ words: String, _ body: () async throws -> Void) async throws {
+    guard getenv("TERN_TEST_OWN_PROCESS") == nil else { return try await body() }
+    let program = try #require(Files.readLink("/proc/self/exe"))
+    let command = ["env", "TERN_TEST_OWN_PROCESS=1", program, "--testing-library", "swift-testing", "--filter", words]
+    let result = try await TimedFileOperation.run("test", words, seconds: 610) {
+        try Subprocess.attempt(command, timeoutSeconds: 600)
+    }
+    #expect(result.status == 0 && result.output.contains("Test run with 1 test"), "\(result.output)")
+}
+
 /// Only for a test that has a process of its own.
 private func withoutDescriptors<Value>(_ body: () async throws -> Value) async rethrows -> Value {
     let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
@@ -44,8 +56,8 @@ struct UnknownStateTests {
         }
     }
 
-    @Test func `a file in a folder that the user may not enter is not missing`() async {
-        await #expect(processExitsWith: .success) {
+    @Test func `a file in a folder that the user may not enter is not missing`() async throws {
+        try await inOwnProcess("folder that the user may not enter") {
             // Root may enter every folder.
             if geteuid() == 0 { try #require(setuid(65534) == 0) }
             try await inScratch { folder in
@@ -59,10 +71,10 @@ struct UnknownStateTests {
         }
     }
 
-    @Test func `without descriptors a probe has no verdict, and a helper process is not taken for gone`() async {
-        await #expect(processExitsWith: .success) {
+    @Test func `without descriptors a probe has no verdict, and a helper process is not taken for gone`() async throws {
+        try await inOwnProcess("without descriptors a probe has no verdict") {
             let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-            let prober = try ProbeExecutor(runtime: StillRuntime(), group: group, logger: UnknownStateTests.logger)
+            let prober = try ProbeExecutor(runtime: StillRuntime(), group: group, logger: Self.logger)
             let server = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
             let port = try #require(server.localAddress?.port)
             let actions: [ProbeAction] = [

@@ -1,20 +1,5 @@
 // Decides when a running program is to be restarted because another file has taken its name, as in an upgrade of its
 // package. No I/O.
-import System
-
-/// Tells one file from another that had the same path.
-package struct FileIdentity: Sendable, Equatable {
-    private let device: UInt64
-    private let inode: UInt64
-
-    package init(device: UInt64, inode: UInt64) { (self.device, self.inode) = (device, inode) }
-
-    /// Nil if there is no such file, or it cannot be looked at.
-    init?(of path: String?) {
-        guard let status = path.flatMap(Files.status) else { return nil }
-        self.init(device: status.device, inode: status.inode)
-    }
-}
 
 package struct ProgramReplacement: Sendable {
     /// The file that was launched last. If it is a wrapper, the running program is another file for good.
