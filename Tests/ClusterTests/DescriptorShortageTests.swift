@@ -27,7 +27,7 @@ struct DescriptorShortageTests {
             Shell.remove(folder)
         }
         let login = "kubeconfig --pki-dir pki --server https://\(address):6443 --user root --group system:masters"
-        try await eventually("the master serves", logs: folder) {
+        try await eventually("the master serves: \(master.log)") {
             Shell.run(script("\(TernProgram.command) \(login) > config && kubectl get serviceaccounts -o name"))
                 .contains("/default")
         }
@@ -41,13 +41,13 @@ struct DescriptorShortageTests {
         try Files.write(script("{ \(objects); } | kubectl create --validate=false -f -"), to: folder + "/writer.sh")
         let writer = ChildProcess("sh writer.sh", in: folder, log: "writer.log")
         defer { writer.end("KILL") }
-        try await eventually("the first object exists", logs: folder) { writer.log.contains("c0 created") }
+        try await eventually("the first object exists: \(master.log)") { writer.log.contains("c0 created") }
         _ = Shell.run(script("prlimit --pid $(cat pid) --nofile=3:; touch go"))
-        try await eventually("the store waits", logs: folder) {
+        try await eventually("the store waits: \(master.log)") {
             master.isGone || master.log.contains("waits for a free file descriptor")
         }
         try #require(!master.isGone, "\(master.log)")
         _ = Shell.run(script("prlimit --pid $(cat pid) --nofile=1024:"))
-        try await eventually("the last object exists", logs: folder) { writer.log.contains("c9 created") }
+        try await eventually("the last object exists: \(master.log)") { writer.log.contains("c9 created") }
     }
 }
