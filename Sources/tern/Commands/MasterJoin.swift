@@ -115,7 +115,7 @@ struct MasterJoin {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
         defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
-        try KeyFiles(identityFiles).write(folder)
+        try Self.write(identityFiles, to: folder)
         let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
         defer { Task { await connection.client.shutdown() } }
         try await connection.requirePresentKeys(
@@ -213,9 +213,13 @@ struct MasterJoin {
         if Files.exists(authority), try Files.text(authority) != identityFiles["ca.crt"] {
             throw CommandFailure("\(identity) has the identity of another cluster: repeat with --replace")
         }
+        try Self.write(identityFiles, to: identity)
+    }
+
+    private static func write(_ identityFiles: [String: String], to folder: String) throws {
         // The key file is the EncryptionConfiguration, which only clusters with encryption at rest have.
-        if let keys = identityFiles[SealedIdentity.keyFile] { try PrivateFile.write(keys, to: KeyFile.path(identity)) }
-        try KeyFiles(identityFiles).write(identity)
+        if let keys = identityFiles[SealedIdentity.keyFile] { try PrivateFile.write(keys, to: KeyFile.path(folder)) }
+        try KeyFiles(identityFiles).write(folder)
     }
 
     /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. Of
