@@ -116,6 +116,9 @@ package final class DNSService: Sendable {
         let slots = ConnectionLimiter(connectionsMax)
         return ServerBootstrap(group: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture(withResultOf: channel.pauseAfterFailedAccepts)
+            }
             .childChannelInitializer { channel in
                 let client = channel.remoteAddress?.ipAddress ?? ""
                 let isAdmitted = slots.reserve(client)
