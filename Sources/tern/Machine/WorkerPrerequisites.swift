@@ -45,7 +45,7 @@ enum WorkerPrerequisites {
     }
 
     /// The Debian packages that must still be installed, without duplicates.
-    private static func missingPackages(hasExternalRuntime: Bool) -> [String] {
+    static func missingPackages(hasExternalRuntime: Bool = false) -> [String] {
         var missing: [String] = []
         for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
             if prerequisite.isInstalled || missing.contains(prerequisite.debianPackage) { continue }
