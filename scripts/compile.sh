@@ -12,7 +12,7 @@ progress() {
   while sleep 20 >/dev/null 2>&1 && kill -0 $$ 2>/dev/null; do
     step=$(tail -n 1 "$log" | cut -c1-70)
     # SwiftPM's own total grows while an incremental build runs.
-    [ "$kind" = release ] || step="$(wc -l <.build/module-times) modules done; ${step#\[*\] }"
+    [ "$kind" = release ] || step="$(grep -sc . .build/module-times || true) modules done; ${step#\[*\] }"
     printf '  %4d s: %s\n' $(($(date +%s) - began)) "$step"
   done
 }
