@@ -113,7 +113,9 @@ def command(job: Job, bundle: Path, every_test: list[Test]) -> list[str]:
             return words
 
 
-def run(jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[[Job], None], prefix: list[str]) -> None:
+def run(
+    jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[[Job], None], prefix: list[str]
+) -> None:
     """Puts `prefix` before each command. After Ctrl-C, which the running processes get too, no further one starts."""
     cores = budget.cores() * OVERLOAD
     waiting = sorted(jobs, key=lambda job: list(LANES).index(job.need))

@@ -74,9 +74,9 @@ def narrowed(purposes: list[str], folder: Path, can_mount: bool) -> list[str]:
         mounts = covers({link for path in visible.values() for link in chain(path)}, folder / "covers")
         script = " && ".join(['(cd "$0"', *mounts]) + ') && exec "$@"'
         covering = ["unshare", "--mount", "sh", "-c", script, str(folder / "covers")]
-        subprocess.run([*covering, "true"], capture_output=True, check=True)
+        subprocess.run([*covering, "true"], capture_output=True, text=True, check=True)
     except (OSError, subprocess.CalledProcessError) as error:
-        reason = error.stderr.decode(errors="replace") if isinstance(error, subprocess.CalledProcessError) else str(error)
+        reason = error.stderr if isinstance(error, subprocess.CalledProcessError) else str(error)
         print(f"Only PATH is narrowed for the tests, since the standard folders cannot be covered: {reason.strip()}")
         return words
     return [*covering, *words]
