@@ -68,7 +68,7 @@ struct ForeignMachineTests {
         #expect(Snapshotter.choose(in: "\(layers)/worker", logger) == .overlayfs)
         #expect(Files.names(in: "\(layers)/worker/containerd/root") == [])
         // The trial cannot be made, as on a full disk.
-        try Files.write("", to: "\(layers)/worker/containerd/root/tern-trial")
+        try Files.write("", to: "\(layers)/worker/containerd/root" + "/tern-trial")
         #expect(Snapshotter.choose(in: "\(layers)/worker", logger) == .overlayfs)
         #expect(Snapshotter.choose(in: "\(folder)/worker", logger) == .native)
         try #require(Shell.run("cp -r \(folder)/worker \(layers)/moved") == "")

@@ -10,8 +10,10 @@ package enum Snapshotter: String, Sendable {
     /// Copies, which take time and space.
     case native
 
+    private static func containerdRoot(_ dataDirectory: String) -> String { "\(dataDirectory)/containerd/root" }
+
     /// Within containerd's root, so that a new root gets a new trial.
-    private static func record(_ dataDirectory: String) -> String { "\(dataDirectory)/containerd/root/tern-native" }
+    private static func record(_ dataDirectory: String) -> String { containerdRoot(dataDirectory) + "/tern-native" }
 
     /// The snapshotter that the worker with this data directory has chosen.
     package init(chosenIn dataDirectory: String) {
@@ -21,7 +23,7 @@ package enum Snapshotter: String, Sendable {
     /// Tries an overlay mount in containerd's root, unless an earlier trial has failed. An error that may pass, such as
     /// a full disk, decides nothing.
     package static func choose(in dataDirectory: String, _ logger: Logger) -> Snapshotter {
-        let root = "\(dataDirectory)/containerd/root"
+        let root = containerdRoot(dataDirectory)
         do throws(FileError) {
             if Snapshotter(chosenIn: dataDirectory) == .overlayfs {
                 try Files.makeDirectory(Files.parent(of: root))
