@@ -163,6 +163,8 @@ set_up() {
 
 # run PROGRAM...: pid 1 keeps the program running, and reaps orphans.
 run() {
+  # With the caller's strict mask, containers would get roots and volumes that only root can read.
+  umask 022
   set_up "$1"
   unset TERN_HOST_SCRIPT
   set +e

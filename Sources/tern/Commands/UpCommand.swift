@@ -80,6 +80,9 @@ struct UpCommand: AsyncParsableCommand {
             ? WorkerPrerequisites.missingPackages() + (Subprocess.find("busybox") == nil ? ["busybox"] : []) : []
         let lack: String? =
             missing.isEmpty ? nil : "these packages are missing, by Debian's names: \(missing.joined(separator: " "))"
+        if hasNodes, let cgroups = try CgroupControllers().lack {
+            report("Some pods will not start, because of the cgroups (\(cgroups.trouble)): \(cgroups.remedy)")
+        }
         if Files.exists(layout.portFile) {
             if let lack { report("The workers may fail, because \(lack)") }
             return layout
