@@ -45,8 +45,11 @@ build() {
 stage "making the $kind build"
 if [ "$level" = short ]; then
   sh scripts/packages.sh runner
-  if obstacle=$(sh scripts/namespaces.sh); then sh scripts/packages.sh build
-  else stage "$obstacle, so the tests that need namespaces, mounts or pods will be skipped"; fi
+  if obstacle=$(sh scripts/namespaces.sh) && ! sh scripts/packages.sh build; then
+    obstacle="the packages of workers are missing"
+    export TERN_OBSTACLE="$obstacle"
+  fi
+  [ -z "$obstacle" ] || stage "$obstacle, so the tests that need namespaces, mounts or pods will be skipped"
   PATH=$PWD/.tern/bin:$PATH sh scripts/kubectl.sh .build/tools >/dev/null || stage "the tests that need kubectl will be skipped"
   results=.build/test
   if [ -n "$whole" ]; then

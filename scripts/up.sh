@@ -7,7 +7,10 @@ stage() { printf '[%3ds] %s\n' $(($(date +%s) - start)) "$*"; }
 fail() { echo "make up: $*" >&2; exit 1; }
 
 command -v swift >/dev/null 2>&1 || fail "swift is not on PATH; Swift 6.2 or later is needed (https://www.swift.org/install/linux/)"
-version=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9][0-9.]*\).*/\1/p' | head -1)
+# Swift's own programs may lack a library.
+swift --version >/dev/null 2>&1 || sh scripts/packages.sh compile || fail "Swift does not run, and these packages are missing"
+answer=$(swift --version 2>&1) || fail "Swift does not run: $answer"
+version=$(echo "$answer" | sed -n 's/.*Swift version \([0-9][0-9.]*\).*/\1/p' | head -1)
 case $version in 6.[2-9]*|6.[1-9][0-9]*|[7-9].*) ;; *) fail "Swift 6.2 or later is needed; found $version" ;; esac
 . scripts/kind.sh
 
