@@ -26,8 +26,12 @@ package struct CNIPlugins: Sendable {
         ["ptp", "host-local"].allSatisfy { name in ([folder] + sources).contains { Files.exists("\($0)/\(name)") } }
     }
 
-    /// Differs after an upgrade of the distribution's plugins, which replaces all their files.
-    var version: [FileIdentity?] { sources.map { FileIdentity(of: "\($0)/ptp") } }
+    /// Differs after an upgrade of the distribution's plugins, which replaces all their files, and after a plugin has
+    /// been removed from the folder.
+    var version: [FileIdentity?] {
+        let removed = ["ptp", "host-local", "loopback"].filter { !Files.exists("\(folder)/\($0)") }
+        return sources.map { FileIdentity(of: "\($0)/ptp") } + removed.map { _ in nil }
+    }
 
     /// Creates the links and returns the directory for the runtime to search. If linking fails, that is the
     /// distribution's directory.
