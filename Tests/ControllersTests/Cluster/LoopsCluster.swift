@@ -217,7 +217,14 @@ final class LoopsCluster: Sendable {
         try await client.list(.pods, namespace: namespace, ListOptions(labelSelector: selector)).items
     }
 
+    /// Waits for a pod's ServiceAccount, which a controller may not have made yet.
     func make(_ resource: GroupVersionResource, _ object: JSON, in namespace: String = "default") async throws -> JSON {
-        try await client.create(resource, namespace: namespace, object)
+        try await eventualValue("the pod's ServiceAccount exists") { () async throws -> JSON? in
+            do {
+                return try await client.create(resource, namespace: namespace, object)
+            } catch let error as StatusError where error.message.contains("error looking up service account") {
+                return nil
+            }
+        }
     }
 }
