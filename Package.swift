@@ -162,10 +162,11 @@ let package = Package(
         module("Sources/API/API", uses: "CSchema Protobuf System Yams"),
         module("Sources/API/CEL", uses: "API System"),
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
-        module("Sources/API/Fencing", uses: "API System Logging"),
-        module("Sources/API/Health", uses: "API Fencing System"),
-        module("Sources/API/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
+        // Shared
+        module("Sources/Shared/Fencing", uses: "API System Logging"),
+        module("Sources/Shared/Health", uses: "API Fencing System"),
+        module("Sources/Shared/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         // Net
         module(
             "Sources/Net/NetHTTP",
