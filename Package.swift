@@ -159,7 +159,7 @@ let package = Package(
         // Raft
         module("Sources/Raft"),
         // API
-        module("Sources/API/API", uses: "CSchema Protobuf System Yams"),
+        module("Sources/API/API", uses: "CSchema Protobuf System Crypto Yams"),
         module("Sources/API/CEL", uses: "API System"),
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
