@@ -65,13 +65,13 @@ let libraries: [String: String] = [
     "ArgumentParser": "swift-argument-parser", "Crypto": "swift-crypto", "_CryptoExtras": "swift-crypto",
     "Logging": "swift-log", "NIOCore": "swift-nio", "NIOEmbedded": "swift-nio", "NIOHTTP1": "swift-nio",
     "NIOPosix": "swift-nio", "NIOTLS": "swift-nio", "NIOHPACK": "swift-nio-http2", "NIOHTTP2": "swift-nio-http2",
-    "NIOSSL": "swift-nio-ssl", "SwiftASN1": "swift-asn1", "X509": "swift-certificates", "Yams": "Yams"
+    "NIOSSL": "swift-nio-ssl", "SwiftASN1": "swift-asn1", "X509": "swift-certificates", "Yams": "Yams",
+    "HeapModule": "swift-collections"
 ]
 
 /// SwiftPM warns about a pinned package that no target names. On Linux these dependencies have no effect.
 let pinnedOnly: [Target.Dependency] = [
     .product(name: "Atomics", package: "swift-atomics", condition: .when(platforms: [.windows])),
-    .product(name: "DequeModule", package: "swift-collections", condition: .when(platforms: [.windows])),
     .product(name: "SystemPackage", package: "swift-system", condition: .when(platforms: [.windows]))
 ]
 
@@ -128,10 +128,10 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
         .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
         .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
         .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
         // Only the libraries above use these. They stand here so that every build of a commit has the same code.
         .package(url: "https://github.com/apple/swift-atomics", exact: "1.3.0"),
-        .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
         .package(url: "https://github.com/apple/swift-system", exact: "1.8.1")
     ],
     targets: [
@@ -212,7 +212,7 @@ let package = Package(
                 API Access Admission CDescriptions KVCore KVReplica Kinds NetHTTP NetPKI Objects PodStreams Raft System
                 Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
-        module("Sources/Master/Scheduler", uses: "API CEL Logging"),
+        module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
@@ -269,14 +269,14 @@ let package = Package(
                 API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI System Worker Logging NIOCore NIOHTTP1
                 NIOPosix
                 """),
-        module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft"),
+        module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft HeapModule"),
         program("chaos/StoreSimulation", uses: "Simulation"),
         .target(name: "CVirtual", path: "chaos/CVirtual"),
         program(
             "chaos/ClusterSimulation",
             uses: """
                 API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost
-                Master Objects Pods Raft Recovery Scheduler System ArgumentParser Logging NIOCore
+                Master Objects Pods Raft Recovery Scheduler System ArgumentParser HeapModule Logging NIOCore
                 """, replacing: virtualized),
         program(
             "chaos/chaos",

@@ -1,6 +1,7 @@
-// The order of events in a simulated world: by time, and by age for equal times. A binary heap, so that the order never
+// The order of events in a simulated world: by time, and by age for equal times. A heap, so that the order never
 // depends on hashing.
 
+import HeapModule
 import KVCore
 import Raft
 
@@ -68,12 +69,14 @@ struct Delivery {
 
 struct EventQueue {
     /// Small, since the heap moves it; the event itself stays in its place.
-    private struct Slot {
+    private struct Slot: Comparable {
         var time: UInt64
         var order: UInt64
         var place: Int
+
+        static func < (left: Slot, right: Slot) -> Bool { (left.time, left.order) < (right.time, right.order) }
     }
-    private var heap: [Slot] = []
+    private var heap: Heap<Slot> = []
     private var events: [Event?] = []
     private var free: [Int] = []
     private var order: UInt64 = 0
@@ -82,37 +85,14 @@ struct EventQueue {
         order += 1
         let place = free.popLast() ?? events.count
         if place == events.count { events.append(event) } else { events[place] = event }
-        heap.append(Slot(time: time, order: order, place: place))
-        var child = heap.count - 1
-        while child > 0 {
-            let parent = (child - 1) / 2
-            guard isBefore(child, parent) else { break }
-            heap.swapAt(child, parent)
-            child = parent
-        }
+        heap.insert(Slot(time: time, order: order, place: place))
     }
 
     mutating func next() -> (time: UInt64, event: Event)? {
-        guard !heap.isEmpty else { return nil }
-        heap.swapAt(0, heap.count - 1)
-        let slot = heap.removeLast()
-        var parent = 0
-        while true {
-            var least = parent
-            let child = 2 * parent + 1
-            if child < heap.count, isBefore(child, least) { least = child }
-            if child + 1 < heap.count, isBefore(child + 1, least) { least = child + 1 }
-            if least == parent { break }
-            heap.swapAt(least, parent)
-            parent = least
-        }
+        guard let slot = heap.popMin() else { return nil }
         guard let event = events[slot.place] else { preconditionFailure("an event without a place") }
         events[slot.place] = nil
         free.append(slot.place)
         return (slot.time, event)
-    }
-
-    private func isBefore(_ left: Int, _ right: Int) -> Bool {
-        heap[left].time == heap[right].time ? heap[left].order < heap[right].order : heap[left].time < heap[right].time
     }
 }

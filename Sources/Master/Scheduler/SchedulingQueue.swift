@@ -1,6 +1,7 @@
 // The scheduling queue. It holds ready pods in priority order, pods in back-off, and unschedulable pods that wait for a
 // helpful change. It stores only keys; the pods are in `SchedulerCore`. No I/O: the time is an argument, in
 // milliseconds.
+import HeapModule
 
 /// The queue of pods that wait for a node.
 package struct SchedulingQueue: Sendable {
@@ -32,29 +33,29 @@ package struct SchedulingQueue: Sendable {
     }
 
     /// An element of the heap of ready pods, which is ordered by priority and then by arrival.
-    private struct ReadyItem: Sendable {
+    private struct ReadyItem: Sendable, Comparable {
         var priority: Int64
         var serial: UInt64
         var key: String
-        static func precedes(_ left: ReadyItem, _ right: ReadyItem) -> Bool {
+        static func < (left: ReadyItem, right: ReadyItem) -> Bool {
             left.priority != right.priority ? left.priority > right.priority : left.serial < right.serial
         }
     }
 
     /// An element of the heap of waiting pods, which is ordered by the time at which they become ready.
-    private struct RetryTimer: Sendable {
+    private struct RetryTimer: Sendable, Comparable {
         var due: Int64
         var serial: UInt64
         var key: String
-        static func precedes(_ left: RetryTimer, _ right: RetryTimer) -> Bool {
+        static func < (left: RetryTimer, right: RetryTimer) -> Bool {
             (left.due, left.serial) < (right.due, right.serial)
         }
     }
 
     private var entries: [String: Entry] = [:]
-    private var readyHeap: [ReadyItem] = []
+    private var readyHeap: Heap<ReadyItem> = []
     /// A heap of the times at which waiting pods become ready. Outdated entries are dropped when they reach the top.
-    private var timerHeap: [RetryTimer] = []
+    private var timerHeap: Heap<RetryTimer> = []
     private var unschedulableKeys: Set<String> = []
     /// Increases whenever a pod becomes ready. A heap element is outdated if its serial differs from its pod's entry.
     private var serial: UInt64 = 0
@@ -81,7 +82,7 @@ package struct SchedulingQueue: Sendable {
     /// The next pod to schedule. It stays in the queue until `remove`, `markUnschedulable` or `markFailed`.
     package mutating func next(now: Int64) -> String? {
         promoteDuePods(now)
-        while let item = readyHeap.popFirst(ReadyItem.precedes) {
+        while let item = readyHeap.popMin() {
             guard let entry = entries[item.key], entry.serial == item.serial, case .ready = entry.phase else {
                 continue
             }
@@ -128,9 +129,9 @@ package struct SchedulingQueue: Sendable {
     package mutating func deadline() -> Int64? {
         // The time 0 is in the past, so it means at once.
         if !readyHeap.isEmpty { return 0 }
-        while let first = timerHeap.first {
+        while let first = timerHeap.min {
             if isCurrent(first) { return first.due }
-            _ = timerHeap.popFirst(RetryTimer.precedes)
+            _ = timerHeap.popMin()
         }
         return nil
     }
@@ -147,10 +148,10 @@ package struct SchedulingQueue: Sendable {
         entries[key]?.phase = phase
         entries[key]?.due = due
         if case .unschedulable = phase { unschedulableKeys.insert(key) } else { unschedulableKeys.remove(key) }
-        timerHeap.push(RetryTimer(due: due, serial: entry.serial, key: key), RetryTimer.precedes)
-        // Compact the heap when most of it is outdated. A sorted array is a valid heap.
+        timerHeap.insert(RetryTimer(due: due, serial: entry.serial, key: key))
+        // Compact the heap when most of it is outdated.
         if timerHeap.count > 1024 && timerHeap.count > 4 * entries.count {
-            timerHeap = timerHeap.filter(isCurrent).sorted(by: RetryTimer.precedes)
+            timerHeap = Heap(timerHeap.unordered.filter(isCurrent))
         }
     }
 
@@ -168,43 +169,14 @@ package struct SchedulingQueue: Sendable {
         entries[key] = Entry(
             priority: priority, serial: serial, attempts: attempts, lastAttempt: lastAttempt, phase: .ready, due: 0)
         unschedulableKeys.remove(key)
-        readyHeap.push(ReadyItem(priority: priority, serial: serial, key: key), ReadyItem.precedes)
+        readyHeap.insert(ReadyItem(priority: priority, serial: serial, key: key))
     }
 
     private mutating func promoteDuePods(_ now: Int64) {
-        while let first = timerHeap.first, first.due <= now {
-            _ = timerHeap.popFirst(RetryTimer.precedes)
+        while let first = timerHeap.min, first.due <= now {
+            _ = timerHeap.popMin()
             guard isCurrent(first), let entry = entries[first.key] else { continue }
             makeReady(first.key, entry.attempts, entry.lastAttempt, entry.priority)
-        }
-    }
-}
-
-/// A binary heap in an array.
-extension Array {
-    mutating func push(_ element: Element, _ precedes: (Element, Element) -> Bool) {
-        append(element)
-        var i = count - 1
-        while i > 0, precedes(self[i], self[(i - 1) / 2]) {
-            swapAt(i, (i - 1) / 2)
-            i = (i - 1) / 2
-        }
-    }
-
-    mutating func popFirst(_ precedes: (Element, Element) -> Bool) -> Element? {
-        guard let first else { return nil }
-        let last = removeLast()
-        guard !isEmpty else { return first }
-        self[0] = last
-        var i = 0
-        while true {
-            var smallest = i
-            for child in [2 * i + 1, 2 * i + 2] where child < count && precedes(self[child], self[smallest]) {
-                smallest = child
-            }
-            if smallest == i { return first }
-            swapAt(i, smallest)
-            i = smallest
         }
     }
 }

@@ -1,6 +1,7 @@
 // The only thread's queue of work, ordered by virtual time. Swift's tasks, the API servers' event loops and the
 // simulation's own timers all wait here, so one seed decides the order of everything.
 import CVirtual
+import HeapModule
 
 typealias Milliseconds = Int64
 
@@ -16,19 +17,20 @@ final class Timeline: @unchecked Sendable {
         case job(UnsafeMutableRawPointer)
         case closure(() -> Void)
     }
-    private struct Item {
+    private struct Item: Comparable {
         var due: Int64
         var serial: Int
         var work: Work
 
-        func isBefore(_ other: Item) -> Bool { (due, serial) < (other.due, other.serial) }
+        static func < (left: Item, right: Item) -> Bool { (left.due, left.serial) < (right.due, right.serial) }
+        static func == (left: Item, right: Item) -> Bool { left.serial == right.serial }
     }
 
     /// The monotonic clock.
     private(set) var nanoseconds = start
     /// The source of all delays and choices during a run.
     var chance = Chance(0)
-    private var heap: [Item] = []
+    private var heap: Heap<Item> = []
     private var serial = 0
 
     var now: Milliseconds { (nanoseconds - Self.start) / 1_000_000 }
@@ -58,7 +60,9 @@ final class Timeline: @unchecked Sendable {
     /// Runs all work in order until the condition holds.
     func run(until isDone: () -> Bool) {
         while !isDone() {
-            let item = pop()
+            guard let item = heap.popMin() else {
+                preconditionFailure("every task waits and no timer is set, at \(now) ms")
+            }
             nanoseconds = max(nanoseconds, item.due)
             virtual_set_time(nanoseconds)
             switch item.work {
@@ -70,27 +74,7 @@ final class Timeline: @unchecked Sendable {
 
     private func push(_ due: Int64, _ work: Work) {
         serial += 1
-        heap.append(Item(due: max(due, nanoseconds), serial: serial, work: work))
-        var child = heap.count - 1
-        while child > 0, heap[child].isBefore(heap[(child - 1) / 2]) {
-            heap.swapAt(child, (child - 1) / 2)
-            child = (child - 1) / 2
-        }
-    }
-
-    private func pop() -> Item {
-        precondition(!heap.isEmpty, "every task waits and no timer is set, at \(now) ms")
-        heap.swapAt(0, heap.count - 1)
-        let first = heap.removeLast()
-        var parent = 0
-        while 2 * parent + 1 < heap.count {
-            var child = 2 * parent + 1
-            if child + 1 < heap.count, heap[child + 1].isBefore(heap[child]) { child += 1 }
-            guard heap[child].isBefore(heap[parent]) else { break }
-            heap.swapAt(parent, child)
-            parent = child
-        }
-        return first
+        heap.insert(Item(due: max(due, nanoseconds), serial: serial, work: work))
     }
 }
 
