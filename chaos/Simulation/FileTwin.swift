@@ -281,15 +281,6 @@ extension FileTwin {
         }
         (syncedFiles, nameChanges) = (files, [])
     }
-
-    /// Marks all data as synced.
-    package func syncAll() {
-        syncNames()
-        for file in files.values {
-            file.synced = file.bytes
-            file.changes = []
-        }
-    }
 }
 
 extension FileTwin {
