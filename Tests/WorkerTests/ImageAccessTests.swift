@@ -136,9 +136,10 @@ struct ImageUseTests {
     }
 
     @Test func `names are compared as the runtime lists them`() {
+        let digest = "sha256:" + String(repeating: "0", count: 64)
         let rows = [
             ("nginx", "docker.io/library/nginx:latest"), ("r.example:5000/a/b", "r.example:5000/a/b:latest"),
-            ("r.example/a:1@sha256:00", "r.example/a@sha256:00"), ("me/app:2", "docker.io/me/app:2"),
+            ("r.example/a:1@\(digest)", "r.example/a@\(digest)"), ("me/app:2", "docker.io/me/app:2"),
             ("docker.io/nginx", "docker.io/library/nginx:latest"), ("index.docker.io/me/a:2", "docker.io/me/a:2"),
             ("index.docker.io/nginx:1", "docker.io/library/nginx:1"), ("localhost/a:1", "localhost/a:1")
         ]

@@ -1,6 +1,6 @@
 // Parses container image references with the grammar of the distribution project: a repository, and a tag, a digest or
 // both. Defaulting uses it to find the tag. An invalid reference is stored as the client wrote it: validation accepts
-// it, and the node's runtime rejects it.
+// it, and the kubelet rejects it.
 
 /// A parsed image reference.
 package struct ImageReference: Sendable, Hashable {
@@ -38,14 +38,17 @@ package struct ImageReference: Sendable, Hashable {
     /// The tag that a pull asks for: `latest` when the name has neither tag nor digest.
     package var effectiveTag: String { tag.isEmpty && digest.isEmpty ? "latest" : tag }
 
-    /// Adds the default registry if the text names none: `nginx` becomes `docker.io/library/nginx`.
+    /// Adds the default registry if the text names none: `nginx` and `index.docker.io/nginx` become
+    /// `docker.io/library/nginx`.
     private static func withRegistry(_ text: String) -> String {
         guard let slash = text.firstIndex(of: "/") else { return "\(defaultRegistry)/library/\(text)" }
         let first = text[..<slash]
         let isRegistry =
             first == "localhost" || first.utf8.contains { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }
             || first.utf8.contains(where: \.isUppercase)
-        return isRegistry ? text : "\(defaultRegistry)/\(text)"
+        guard !isRegistry || first == defaultRegistry || first == "index.\(defaultRegistry)" else { return text }
+        let path = isRegistry ? text[slash...].dropFirst() : text[...]
+        return path.contains("/") ? "\(defaultRegistry)/\(path)" : "\(defaultRegistry)/library/\(path)"
     }
 
     private static func isRepository(_ name: Substring) -> Bool {
