@@ -1,29 +1,31 @@
 // Events that a worker records while no master answers.
 import API
+import TestSupport
 import Testing
-import Worker
 
 struct PatientEventTests {
-    private let event: JSON = ["apiVersion": "v1", "kind": "Event", "metadata": ["name": "e", "namespace": "default"]]
+    private let masters = MemoryClient()
+    private let pod = ObjectReference(["apiVersion": "v1", "kind": "Pod", "metadata": ["name": "p", "namespace": "n"]])
+
+    private var reasons: [String] { masters.all(.events).compactMap { $0["reason"]?.string } }
 
     @Test func `an event arrives once the masters are back`() async throws {
-        let masters = MemoryClient()
+        let recorder = EventRecorder(component: "kubelet", retryPause: .seconds(1)) { 0 }
         masters.setAway(true)
-        let client = PatientEventClient(masters, pause: .seconds(1))
-        let write = Task { [event] in try await client.create(.events, namespace: "default", event) }
+        recorder.record(pod, reason: "Unhealthy", message: "m", through: masters)
         try await Task.sleep(for: .milliseconds(200))
         masters.setAway(false)
-        #expect(try await write.value.name == "e")
+        try await eventually { reasons == ["Unhealthy"] }
     }
 
-    @Test func `an event is given up at last, and other writes fail at once`() async {
-        let masters = MemoryClient()
-        masters.setAway(true)
-        for (resource, pause) in [(.events, .zero), (.pods, .seconds(3600))] as [(GroupVersionResource, Duration)] {
-            let error = await #expect(throws: StatusError.self) {
-                try await PatientEventClient(masters, pause: pause).create(resource, namespace: "default", event)
-            }
-            #expect(error?.code == 503)
-        }
+    @Test(arguments: [Duration.zero, nil]) func `an event is given up at last, and the next one is written`(
+        pause: Duration?
+    ) async throws {
+        let recorder = EventRecorder(component: "kubelet", retryPause: pause) { 0 }
+        let away = MemoryClient()
+        away.setAway(true)
+        recorder.record(pod, reason: "Lost", message: "m", through: away)
+        recorder.record(pod, reason: "Next", message: "m", through: masters)
+        try await eventually { reasons == ["Next"] }
     }
 }

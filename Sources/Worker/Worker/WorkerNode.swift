@@ -29,8 +29,6 @@ package final class WorkerNode: Sendable {
     /// The local TCP load balancer through which this worker and its pods reach a healthy master.
     private let balancer: Balancer
     private let client: RESTClient
-    /// The client of the parts that record events.
-    private var patientClient: PatientEventClient { PatientEventClient(client) }
     /// A separate client on `urgentLoop`, used only for heartbeats and the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
@@ -131,7 +129,7 @@ package final class WorkerNode: Sendable {
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.isInHostNamespaces { try MachineSettings().apply(configuration.machineSettings, logger) }
         try externalNetworking.removeOwnSetup()
-        try upkeep.begin(patientClient)
+        try upkeep.begin(client)
         try announcer?.start()
         if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
@@ -245,7 +243,7 @@ package final class WorkerNode: Sendable {
     private func makeCertificateRotation(_ metrics: MetricsRegistry) -> CertificateRotation {
         CertificateRotation(
             node: configuration.name, addresses: configuration.network.nodeAddresses.map(\.description),
-            files: configuration.files, client: patientClient,
+            files: configuration.files, client: client,
             clientTLS: clientTLS, servingTLS: servingTLS, metrics: metrics, logger: logger)
     }
 
@@ -261,7 +259,7 @@ package final class WorkerNode: Sendable {
             proxy: configuration.pullProxy)
         containerd.snapshotter = Snapshotter.choose(in: configuration.dataDirectory, logger)
         return ContainerdKeeper(
-            containerd, node: configuration.name, client: patientClient, group: group, logger: logger)
+            containerd, node: configuration.name, client: client, group: group, logger: logger)
     }
 
     private func makeKubelet(_ containerd: ContainerdKeeper?) async throws -> Kubelet {
@@ -323,7 +321,7 @@ package final class WorkerNode: Sendable {
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
         if external == nil { settings.isAddressLost = { network.hasLost($0) } }
         return try Kubelet(
-            configuration: settings, client: patientClient, runtime: runtime, group: group, logger: logger,
+            configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
             metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,
             trials: { [board] in board.report }, onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },

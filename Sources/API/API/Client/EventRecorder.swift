@@ -140,6 +140,10 @@ package final class EventRecorder: Sendable {
     private static let queueCount = 8
     /// The maximum number of events that wait in one queue; beyond it the oldest is dropped.
     package static let backlogMax = 1000
+    /// The number of attempts of a recorder that repeats writes. With `workerRetryPause` they take two minutes.
+    package static let triesMax = 12
+    /// A worker's most telling events, such as a failed probe during a partition, arise while no master answers.
+    package static let workerRetryPause = Duration.seconds(10)
     private let component: String
     private let host: String
     private let now: @Sendable () -> Int64
@@ -147,9 +151,11 @@ package final class EventRecorder: Sendable {
     private let limits: Mutex<EventLimits?>
     private let queues: [WriteQueue.Continuation]
 
-    /// `component` is what `kubectl describe` shows under From; `now` gives milliseconds since 1970.
+    /// `component` is what `kubectl describe` shows under From; `now` gives milliseconds since 1970. With a
+    /// `retryPause`, a write that no master could take is repeated after that time.
     package init(
-        component: String, host: String = "", limits: EventLimits? = EventLimits(), now: @escaping @Sendable () -> Int64
+        component: String, host: String = "", limits: EventLimits? = EventLimits(), retryPause: Duration? = nil,
+        now: @escaping @Sendable () -> Int64
     ) {
         self.limits = Mutex(limits)
         self.component = component
@@ -157,7 +163,7 @@ package final class EventRecorder: Sendable {
         self.now = now
         queues = (0..<Self.queueCount).map { _ in
             let (stream, continuation) = WriteQueue.makeStream(bufferingPolicy: .bufferingNewest(Self.backlogMax))
-            Task { for await (write, client) in stream { await Self.perform(write, client) } }
+            Task { for await (write, client) in stream { await Self.deliver(write, client, retryPause) } }
             return continuation
         }
     }
@@ -183,20 +189,27 @@ package final class EventRecorder: Sendable {
         queues[queueIndex].yield((write, client))
     }
 
-    private static func perform(_ write: EventCounter.Write, _ client: any ObjectClient) async {
-        do throws(StatusError) {
-            switch write {
-            case .create(let event): _ = try await client.create(.events, namespace: event.namespace, event)
-            case .incrementCount(let namespace, let name, let patch, let event):
-                do throws(StatusError) {
-                    _ = try await client.patch(
-                        .events, namespace: namespace, name: name, subresource: nil, type: .merge, patch)
-                } catch  where error.isNotFound {
-                    _ = try await client.create(.events, namespace: namespace, event)
-                }
+    /// An Event has a fixed name and an absolute count, so a write with an unknown outcome can be repeated.
+    private static func deliver(_ write: EventCounter.Write, _ client: any ObjectClient, _ pause: Duration?) async {
+        for tries in 1...triesMax {
+            do throws(StatusError) { return try await perform(write, client) } catch {
+                // An event that cannot be written is lost on purpose.
+                guard let pause, [503, 504].contains(error.code), tries < triesMax else { return }
+                do { try await Task.sleep(for: pause) } catch { return }
             }
-        } catch {
-            return  // an event that cannot be written is lost on purpose
+        }
+    }
+
+    private static func perform(_ write: EventCounter.Write, _ client: any ObjectClient) async throws(StatusError) {
+        switch write {
+        case .create(let event): _ = try await client.create(.events, namespace: event.namespace, event)
+        case .incrementCount(let namespace, let name, let patch, let event):
+            do throws(StatusError) {
+                _ = try await client.patch(
+                    .events, namespace: namespace, name: name, subresource: nil, type: .merge, patch)
+            } catch  where error.isNotFound {
+                _ = try await client.create(.events, namespace: namespace, event)
+            }
         }
     }
 }

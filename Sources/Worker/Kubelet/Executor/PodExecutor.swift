@@ -106,7 +106,9 @@ package final class PodExecutor: Sendable {
             configuration, client: client, claims: claimDrivers, devices: devices, group: prober.group, logger: logger)
         driverVolumes = DriverVolumes(
             configuration, registry: drivers, client: client, objects: objects, tokens: tokens, logger: logger)
-        let events = EventRecorder(component: "kubelet", host: configuration.nodeName) { Clock.now() / 1_000_000 }
+        let events = EventRecorder(
+            component: "kubelet", host: configuration.nodeName, retryPause: EventRecorder.workerRetryPause
+        ) { Clock.now() / 1_000_000 }
         self.events = events
         bundles = TrustBundles(client: client)
         certificates = PodCertificates(client: client, nodeName: configuration.nodeName) { pod, reason, message in

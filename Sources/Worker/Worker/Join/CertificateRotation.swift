@@ -82,7 +82,9 @@ package struct CertificateRotation: Sendable {
         self.clientTLS = clientTLS
         self.servingTLS = servingTLS
         self.logger = logger
-        events = EventRecorder(component: "kubelet", host: node) { Int64(wallMilliseconds()) }
+        events = EventRecorder(
+            component: "kubelet", host: node, retryPause: EventRecorder.workerRetryPause
+        ) { Clock.now() / 1_000_000 }
     }
 
     /// Runs until the task is cancelled.

@@ -56,7 +56,9 @@ actor ContainerdKeeper {
         self.client = client
         self.logger = logger
         runtime = RuntimeClient.connect(endpoint: Containerd.socket, group: group).client.impatient()
-        events = EventRecorder(component: "kubelet", host: node) { Clock.now() / 1_000_000 }
+        events = EventRecorder(
+            component: "kubelet", host: node, retryPause: EventRecorder.workerRetryPause
+        ) { Clock.now() / 1_000_000 }
         isNewInstallation = !Files.exists(containerd.imageArchive)
     }
 

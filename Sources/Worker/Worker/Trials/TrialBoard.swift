@@ -25,7 +25,9 @@ package final class TrialBoard: Sendable {
         state = Mutex(State(ledger: TrialLedger(trials)))
         // As in the kubelet's events, the Node's name also serves as its UID.
         node = ObjectReference(apiVersion: "", kind: "Node", namespace: "", name: name, uid: name, resourceVersion: "")
-        events = EventRecorder(component: "tern-worker", host: name) { Clock.now() / 1_000_000 }
+        events = EventRecorder(
+            component: "tern-worker", host: name, retryPause: EventRecorder.workerRetryPause
+        ) { Clock.now() / 1_000_000 }
         self.logger = logger
     }
 
