@@ -17,7 +17,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos", "Drill",
     "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
-    "Proxy", "Simulation"
+    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents"
 ]
 
 /// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
@@ -219,11 +219,49 @@ let package = Package(
         module("Sources/Master/Recovery", uses: "API Fencing KVCore Objects Operations System"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
+            "Sources/Master/Identity",
+            uses: "API Access KVReplica NetHTTP NetPKI Objects Operations Raft System NIOCore"),
+        module(
+            "Sources/Master/MasterSetup",
+            uses: """
+                API APIServer Access Admission Controllers Identity KVReplica NetHTTP NetPKI Operations ProcessLog Raft
+                Scheduler Tracing Logging NIOCore
+                """),
+        module(
+            "Sources/Master/Encryption",
+            uses: """
+                API Identity KVCore KVReplica MasterSetup NetGRPC NetPKI Objects Protobuf Raft Crypto Logging NIOCore
+                """),
+        module(
+            "Sources/Master/LeaderWork",
+            uses: """
+                API APIClient APIServer Access Controllers Health Identity KVCore KVReplica MasterSetup NetHTTP NetPKI
+                Operations Raft System Crypto Logging NIOCore NIOPosix
+                """),
+        module(
+            "Sources/Master/Monitoring",
+            uses: """
+                API APIServer CDashboard Controllers Health Identity KVCore KVReplica LeaderWork MasterSetup NetHTTP
+                NetPKI Objects Operations Raft Recovery Scheduler System Logging NIOCore NIOPosix
+                """),
+        module(
+            "Sources/Master/Serving",
+            uses: """
+                API APIClient APIServer Controllers Identity KVCore KVReplica MasterSetup Monitoring NetHTTP NetPKI
+                Objects Operations Raft Crypto Logging NIOCore
+                """),
+        module(
+            "Sources/Master/Membership",
+            uses: """
+                API APIServer Encryption Health Identity KVCore KVReplica LeaderWork MasterSetup NetHTTP Objects
+                Operations Raft Serving System Logging NIOCore
+                """),
+        module(
             "Sources/Master/Master",
             uses: """
-                API APIClient APIServer Access Admission CDashboard Controllers KVCore KVEtcd KVReplica Kinds NetGRPC
-                NetHTTP NetPKI Objects Operations ProcessLog Protobuf Raft Scheduler System Tracing Crypto Logging
-                Health Recovery NIOCore NIOPosix
+                API APIClient APIServer Access Admission Controllers Encryption Health Identity KVCore KVEtcd KVReplica
+                Kinds LeaderWork MasterSetup Membership Monitoring NetGRPC NetHTTP NetPKI Objects Operations ProcessLog
+                Raft Recovery Scheduler Serving Tracing Logging NIOCore
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
@@ -244,29 +282,53 @@ let package = Package(
         module("Sources/Worker/Network", uses: "API CLinux System Logging"),
         module("Sources/Worker/DNSServer", uses: "API NetDNS NetPlaces Logging NIOCore NIOPosix"),
         module(
+            "Sources/Worker/NodeSetup",
+            uses: """
+                API APIClient CLinux CRI DNSServer NetBalancer NetHTTP NetPKI Network NodeHost Pods ProcessLog Proxy
+                System Tracing Crypto Logging NIOCore
+                """),
+        module(
+            "Sources/Worker/NodeTrials",
+            uses: """
+                API CLinux Fencing Health Kubelet NetBalancer NetDNS NetHTTP NetPKI Network NodeSetup Proxy System
+                Logging NIOCore NIOPosix
+                """),
+        module(
+            "Sources/Worker/Supervision",
+            uses: """
+                API CLinux CRI Fencing Health Kubelet NetHTTP NodeHost NodeSetup NodeTrials Pods System Logging NIOCore
+                """),
+        module(
+            "Sources/Worker/NetworkAgents",
+            uses: """
+                API DNSServer Health NetBalancer NetDNS NetHTTP Network NodeSetup NodeTrials Pods Proxy System Logging
+                NIOCore
+                """),
+        module(
             "Sources/Worker/Worker",
             uses: """
-                API APIClient CLinux CRI DNSServer Fencing Kubelet NetBalancer NetHTTP NetPKI Network NodeHost Pods
-                Health ProcessLog Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
+                API APIClient CRI DNSServer Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeHost NodeSetup
+                NodeTrials Pods ProcessLog Proxy Supervision System Tracing Logging NIOCore
                 """),
         // The executable
         program(
             "Sources/tern",
             uses: """
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
-                KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
-                Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
-                Envtest Fencing Health LocalHosts Recovery TestCluster WhatIf NIOCore NIOPosix
+                Envtest Fencing Health Identity KVCore KVEtcd KVGateway KVReplica LocalHosts Master MasterSetup
+                Monitoring NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials Objects Operations
+                ProcessLog Protobuf Proxy Raft Recovery Scheduler Supervision System TestCluster Tracing WhatIf Worker
+                ArgumentParser Crypto Logging NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
         module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI System NIOCore NIOPosix"),
         module("chaos/Envtest", uses: "API NetHTTP System Logging NIOCore"),
-        module("chaos/LocalHosts", uses: "API CLinux Operations System Worker NIOCore", embedded: "host.sh"),
+        module("chaos/LocalHosts", uses: "API CLinux NodeSetup Operations System NIOCore", embedded: "host.sh"),
         module(
             "chaos/TestCluster",
             uses: """
-                API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI System Worker Logging NIOCore NIOHTTP1
+                API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI NodeSetup System Logging NIOCore NIOHTTP1
                 NIOPosix
                 """),
         module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft HeapModule"),
@@ -275,20 +337,20 @@ let package = Package(
         program(
             "chaos/ClusterSimulation",
             uses: """
-                API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost
-                Master Objects Pods Raft Recovery Scheduler System ArgumentParser HeapModule Logging NIOCore
+                API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet LeaderWork NetHTTP NetPKI
+                NodeHost Objects Pods Raft Recovery Scheduler System ArgumentParser HeapModule Logging NIOCore
                 """, replacing: virtualized),
         program(
             "chaos/chaos",
             uses: """
-                API APIClient CLinux ChaosCore Drill LocalHosts NetHTTP NetPKI Worker ArgumentParser Crypto Logging
-                NIOCore NIOPosix
+                API APIClient CLinux ChaosCore Drill LocalHosts NetHTTP NetPKI NodeSetup System ArgumentParser Crypto
+                Logging NIOCore NIOPosix
                 """),
         // Bench
         program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),
         // Tests
         .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
-        module("Tests/TestDisk", uses: "TestSupport Worker"),
+        module("Tests/TestDisk", uses: "System TestSupport"),
         tests("ArchitectureTests", uses: "TestSupport"),
         tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
@@ -327,9 +389,9 @@ let package = Package(
         tests(
             "WorkerTests",
             uses: """
-                API CLinux CRI DNSServer Fencing Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces Network
-                NodeHost PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging
-                Health NIOCore NIOPosix
+                API CLinux CRI DNSServer Fencing Health Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces
+                Network NetworkAgents NodeHost NodeSetup NodeTrials PodStorage Pods Protobuf Proxy Scheduler Supervision
+                System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
                 """),
         tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
@@ -341,8 +403,9 @@ let package = Package(
         tests(
             "ClusterTests",
             uses: """
-                API APIClient ChaosCore Controllers Drill Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf
-                Health LocalHosts Raft TestSupport Worker Logging NIOCore NIOPosix
+                API APIClient ChaosCore Controllers Drill Health Identity LeaderWork LocalHosts Master MasterSetup
+                NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf Raft Serving System TestSupport Logging
+                NIOCore NIOPosix
                 """, without: "Clients"),
         tests(
             "FuzzTests",
@@ -350,7 +413,7 @@ let package = Package(
                 API APIServer KVCore KVDisk KVEtcd KVReplica Kinds NetDNS NetGRPC NetPKI Objects Protobuf Raft Logging
                 NIOCore NIOEmbedded NIOPosix
                 """),
-        tests("DurabilityTests", uses: "LocalHosts NetGRPC Protobuf TestDisk TestSupport Worker NIOCore NIOPosix")
+        tests("DurabilityTests", uses: "LocalHosts NetGRPC Protobuf System TestDisk TestSupport NIOCore NIOPosix")
     ],
     swiftLanguageModes: [.v6]
 )

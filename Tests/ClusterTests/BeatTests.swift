@@ -1,5 +1,5 @@
 // The moments at which a master's periodic tasks wake.
-import Master
+import MasterSetup
 import Testing
 
 @Suite struct BeatTests {

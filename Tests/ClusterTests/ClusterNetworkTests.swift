@@ -1,6 +1,7 @@
 // The flags that give a cluster its address ranges.
 import API
-import Master
+import Identity
+import MasterSetup
 import Operations
 import Testing
 

@@ -1,7 +1,6 @@
 // The development cluster as users meet it. One cluster for the whole suite; each test leaves it whole.
 import API
 import Testing
-import Worker
 
 @Suite(
     .serialized,

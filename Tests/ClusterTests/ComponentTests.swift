@@ -1,11 +1,10 @@
 // The components of masters and workers as pods of kube-system: as values, and in a running cluster.
 import API
 import Controllers
-import Master
+import LeaderWork
 import NetHTTP
 import ProcessLog
 import Testing
-import Worker
 
 @Suite struct ComponentPodTests {
     private static let now = "2026-01-31T13:00:00Z"

@@ -1,7 +1,7 @@
 // The names by which clients reach all masters together: the rules for them, and a master that shows them.
 import API
 import Controllers
-import Master
+import MasterSetup
 import NetPKI
 import Operations
 import TestSupport

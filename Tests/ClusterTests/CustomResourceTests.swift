@@ -1,7 +1,7 @@
 // Kinds that users define, on three masters: served at once on each, after the leader dies, and when it is back.
 import API
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     private static let definition = """

@@ -3,8 +3,8 @@
 import API
 import Glibc
 import Operations
+import System
 import Testing
-import Worker
 
 @Suite struct DashboardGateTests {
     private let gate = DashboardGate(key: "0123456789abcdef")

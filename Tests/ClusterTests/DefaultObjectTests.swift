@@ -1,5 +1,5 @@
 // The default objects return while one master keeps leading, and what users may change stays.
-import Master
+import LeaderWork
 import TestSupport
 import Testing
 

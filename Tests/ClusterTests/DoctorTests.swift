@@ -2,7 +2,6 @@
 import Operations
 import TestSupport
 import Testing
-import Worker
 
 extension ClusterTests {
     /// The command behind a finding; nil when all is well with it.

@@ -2,7 +2,6 @@
 // takes either.
 import API
 import Testing
-import Worker
 
 @Suite(
     .serialized,

@@ -1,8 +1,8 @@
 // The duties of the leading master as values of one list: each gets its terms in order, whatever the others do.
 import API
 import Glibc
+import LeaderWork
 import Logging
-import Master
 import Raft
 import Synchronization
 import TestSupport

@@ -2,8 +2,8 @@
 // without the third.
 import API
 import Glibc
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     private func empty(_ masters: [String]) throws {

@@ -1,8 +1,8 @@
 // A worker that was off for so long that its certificate has expired.
 import NetPKI
+import NodeSetup
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .serialized,

@@ -1,8 +1,8 @@
 // Hosts and processes that die, freeze and come back, and what clients see of it.
 import API
 import Glibc
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `a signal ends a command inside a host`() throws {

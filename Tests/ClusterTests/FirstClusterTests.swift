@@ -5,9 +5,9 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetPKI
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"), .timeLimit(.minutes(10)))
 struct FirstClusterTests {

@@ -2,9 +2,10 @@
 import API
 import APIClient
 import Logging
+import NodeSetup
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .enabled(if: Abilities.canMakeHosts && TernProgram.path != nil, "needs root, and the program beside the tests"),

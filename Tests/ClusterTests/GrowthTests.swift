@@ -1,7 +1,6 @@
 // Runs Tests/Twin/growth.py: one seed in `make test`, and a fifth of `TIMES` in `make fuzz`.
 import Glibc
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `objects that grow in one namespace leave the others working`() throws {

@@ -1,6 +1,7 @@
 // Workers' heartbeats: who may send them, how they reach the leader, and that they write nothing.
 import API
-import Master
+import Identity
+import LeaderWork
 import NIOCore
 import NIOPosix
 import NetHTTP

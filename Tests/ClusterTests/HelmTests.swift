@@ -1,8 +1,8 @@
 // Helm with the chart of Clients/notes: a definition, an object of it, hooks that call the API, waiting for workloads.
 import API
+import System
 import TestSupport
 import Testing
-import Worker
 
 extension ClusterTests {
     private static let helmProgram = Shell.find("helm")

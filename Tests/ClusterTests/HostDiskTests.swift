@@ -1,7 +1,7 @@
 // The hosts of the development cluster have root file systems of their own, as machines do.
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),

@@ -1,6 +1,6 @@
 // The Leases by which programs count the API servers.
 import API
-import Master
+import LeaderWork
 import Testing
 
 struct IdentityLeaseTests {

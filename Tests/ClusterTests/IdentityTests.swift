@@ -1,10 +1,10 @@
 // Masters that share an identity directory and start together, as under docker-compose.
 import Glibc
-import Master
+import Identity
 import NetPKI
 import Operations
+import System
 import Testing
-import Worker
 
 struct IdentityTests {
     @Test func `masters that start together on one directory have one identity`() async throws {

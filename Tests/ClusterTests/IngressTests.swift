@@ -1,9 +1,10 @@
 // Traefik as users run it in front of their sites: it follows Ingresses and endpoints, and clients reach it at the
 // address of its load balancer and at each node.
 import API
+import NodeSetup
+import System
 import TestSupport
 import Testing
-import Worker
 
 extension ClusterTests {
     private static let traefikProgram = Shell.find("traefik")

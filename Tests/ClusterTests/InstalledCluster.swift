@@ -2,7 +2,6 @@
 // which these wrote. All stand in one network namespace of their own, each with an address, and without systemd.
 import Glibc
 import TestSupport
-import Worker
 
 final class InstalledCluster {
     let folder = Shell.temporaryDirectory()

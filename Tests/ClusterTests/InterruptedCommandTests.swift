@@ -1,8 +1,8 @@
 // Commands that an operator breaks off at any moment and repeats: they end in the same state as one that ran through.
 import Foundation
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .serialized,

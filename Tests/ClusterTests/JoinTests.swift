@@ -1,7 +1,7 @@
 // A machine joins with a token: certificates signed by the cluster, an identity that the API knows.
 import API
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `a token made here lets a machine join, and a deleted or wrong one does not`() async throws {

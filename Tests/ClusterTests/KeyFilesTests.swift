@@ -2,11 +2,11 @@
 // file leaves a whole identity.
 import API
 import Glibc
-import Master
+import Identity
 import NetPKI
 import Operations
+import System
 import Testing
-import Worker
 
 struct KeyFilesTests {
     private func withIdentity(_ body: (String) throws -> Void) throws {

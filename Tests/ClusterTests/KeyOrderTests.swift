@@ -1,5 +1,5 @@
 // The order of a key's states: which master `tern keys` restarts next, and which keys may join or reach a master.
-import Master
+import Identity
 import NetPKI
 import Operations
 import TestSupport

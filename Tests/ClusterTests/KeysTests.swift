@@ -1,7 +1,7 @@
 // Keys of a cluster are replaced while it serves: three masters, each a process of its own on an address of loopback,
 // with a copy of the identity directory of its own.
 import API
-import Master
+import Identity
 import NetPKI
 import TestSupport
 import Testing

@@ -1,9 +1,9 @@
 // Mistakes of operators, and the messages that name their cause.
 import API
 import Operations
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl"))
 struct MachineMessageTests {

@@ -1,5 +1,5 @@
 // Encryption at rest as an operator has it: masters as processes of their own, with their files, commands and backups.
-import Master
+import Identity
 import NIOCore
 import NetGRPC
 import NetPKI

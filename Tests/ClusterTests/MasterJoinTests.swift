@@ -1,5 +1,5 @@
 // A master that joins a running cluster by its flags, each master a process of its own on an address of loopback.
-import Master
+import Identity
 import NetPKI
 import TestSupport
 import Testing

@@ -1,7 +1,9 @@
 // Real masters as their clients meet them: who may use their own paths, and what becomes of clients when a master has
 // lost the others.
 import API
-import Master
+import Identity
+import LeaderWork
+import MasterSetup
 import NIOCore
 import NetHTTP
 import NetPKI

@@ -1,7 +1,7 @@
 // Masters that run a worker beside them: nodes with a role and a taint, which run the pods that tolerate it.
 import API
+import System
 import Testing
-import Worker
 
 @Suite(
     .serialized,

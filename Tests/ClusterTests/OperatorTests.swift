@@ -2,8 +2,8 @@
 // server-side apply by Python's official client. Each round, the leading master dies while the operator creates,
 // changes and removes.
 import API
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test(.enabled(if: PythonOperator.isPossible, "needs kopf; make test-all fetches it"))

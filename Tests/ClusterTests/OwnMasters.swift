@@ -1,11 +1,13 @@
 // Masters in the tests' own process, on loopback, with a folder that goes away with them.
+import Identity
 import Logging
 import Master
+import MasterSetup
 import NIOPosix
 import NetHTTP
 import NetPKI
+import System
 import TestSupport
-import Worker
 
 final class OwnMasters: Sendable {
     let identity: ClusterIdentity

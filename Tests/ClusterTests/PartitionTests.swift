@@ -1,7 +1,6 @@
 // A leader that its clients reach and the other masters do not: the balancers leave it, and clients see no refusal.
 import API
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `a leader that is cut off from the other masters loses its clients to them`() async throws {

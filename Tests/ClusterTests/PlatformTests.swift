@@ -1,8 +1,8 @@
 // The cluster as platforms such as Knative use it: their controllers choose the endpoints of Services, and elect
 // their own leaders with Leases.
 import API
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     private static let functionService = """

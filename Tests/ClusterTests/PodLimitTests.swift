@@ -2,7 +2,6 @@
 // this machine alone.
 import API
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `pods begin with the runtime's seccomp profile and a limit of processes`() throws {

@@ -3,7 +3,6 @@
 // fails the test.
 import API
 import Testing
-import Worker
 
 extension ClusterTests {
     /// A request and its status for each client; 0: no answer.

@@ -1,7 +1,8 @@
 // An image of the machine's own PostgreSQL, made as `make up` makes its images: the programs with the libraries that
 // they load, busybox for a shell, and a user to run as.
 import Glibc
-import Worker
+import NodeSetup
+import System
 
 enum PostgresImage {
     static let reference = "tern.local/postgres:1"

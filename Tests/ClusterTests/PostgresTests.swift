@@ -2,7 +2,6 @@
 // master, one after the other and together; every row that the database has acknowledged must be there afterwards.
 import API
 import Testing
-import Worker
 
 extension ClusterTests {
     /// A client that waits for the answer of a machine without power may get no reset, so it needs a time limit.

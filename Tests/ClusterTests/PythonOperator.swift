@@ -3,8 +3,8 @@
 import API
 import Glibc
 import NetPKI
+import System
 import TestSupport
-import Worker
 
 final class PythonOperator {
     static var isPossible: Bool { program != nil }

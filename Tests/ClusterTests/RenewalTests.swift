@@ -2,7 +2,6 @@
 import API
 import NetPKI
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `a node whose certificate is about to end gets new ones and goes on with them`() async throws {

@@ -1,6 +1,6 @@
 // Which expired certificates a master prolongs.
 import API
-import Master
+import Identity
 import NIOCore
 import NetHTTP
 import NetPKI

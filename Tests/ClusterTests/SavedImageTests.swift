@@ -2,7 +2,6 @@
 import API
 import Operations
 import Testing
-import Worker
 
 struct SavedImageTests {
     @Test func `an image has the name that its archive gives it, and a tag alone is none`() {

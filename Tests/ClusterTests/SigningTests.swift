@@ -1,7 +1,7 @@
 // The certificates that the cluster's authority issues for each signer.
 import API
-import Master
 import NetPKI
+import Serving
 import Testing
 
 struct SigningTests {

@@ -1,7 +1,6 @@
 // Commands that read the store find it in the development cluster, whose masters have a private network.
 import API
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `encryption status reads the store of the development cluster`() throws {

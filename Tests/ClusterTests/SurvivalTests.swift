@@ -1,7 +1,7 @@
 // `tern offsite` and `tern drill` on masters without systemd. `make test-install WHAT=survival` has them on machines.
+import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),

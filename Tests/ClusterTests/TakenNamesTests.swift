@@ -1,7 +1,7 @@
 // Names and addresses by which clients reach masters and services: none of them ever gets into a kubelet's certificate.
 import API
 import Controllers
-import Master
+import MasterSetup
 import Testing
 
 struct TakenNamesTests {

@@ -3,9 +3,9 @@
 // the machine. It takes itself down; what an earlier run that was killed has left is taken down first.
 import API
 import Glibc
+import System
 import TestSupport
 import Testing
-import Worker
 
 struct TestClusterError: Error, CustomStringConvertible {
     var description: String

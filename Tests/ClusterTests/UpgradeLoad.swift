@@ -7,8 +7,8 @@ import Logging
 import NIOPosix
 import NetPKI
 import Synchronization
+import System
 import TestSupport
-import Worker
 
 final class UpgradeLoad: Sendable {
     static let namespace = "load"

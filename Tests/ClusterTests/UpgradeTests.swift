@@ -5,7 +5,6 @@ import API
 import Glibc
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .serialized,

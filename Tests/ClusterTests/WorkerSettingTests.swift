@@ -1,8 +1,9 @@
 // A worker as an operator of other clusters sets it up: the file of a kubelet, a cloud controller, a runtime for a
 // RuntimeClass. It stands beside a master, so that no other test meets its settings.
 import API
+import NodeSetup
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     private static let file = """

@@ -1,5 +1,5 @@
 // The pace at which a master sends workers to the others.
-import Master
+import LeaderWork
 import Testing
 
 struct WorkerShareTests {

@@ -1,8 +1,8 @@
 // Workloads on the cluster, as kubectl shows them: deployments, services, pods on both workers, streams into
 // containers.
 import API
+import System
 import Testing
-import Worker
 
 extension ClusterTests {
     @Test func `both workers are ready, and up again changes nothing`() async throws {

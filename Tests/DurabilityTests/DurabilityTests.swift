@@ -1,10 +1,10 @@
 // No acknowledged write is lost: power cuts of a real file system, kills at counted system calls, failing and full
 // disks, while clients write. `ROUNDS=n` makes the tests longer.
 import Glibc
+import System
 import TestDisk
 import TestSupport
 import Testing
-import Worker
 
 private let rounds = getenv("ROUNDS").flatMap { Int(String(cString: $0)) } ?? 1
 

@@ -6,8 +6,8 @@ import NIOCore
 import NIOPosix
 import NetGRPC
 import Protobuf
+import System
 import TestSupport
-import Worker
 
 struct StoreError: Error, CustomStringConvertible {
     var description: String

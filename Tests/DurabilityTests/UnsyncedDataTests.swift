@@ -1,10 +1,10 @@
 // What `tern kill --power` takes from files, beside what a file system loses when it is shut down.
 import Glibc
 import LocalHosts
+import System
 import TestDisk
 import TestSupport
 import Testing
-import Worker
 
 @Suite struct UnsyncedDataTests {
     private static let block: [UInt8] = [UInt8](repeating: 7, count: 8192)

@@ -2,9 +2,9 @@
 import Glibc
 import NIOCore
 import Protobuf
+import System
 import TestSupport
 import Testing
-import Worker
 
 private func message(_ build: (inout ProtobufWriter) -> Void) -> [UInt8] {
     var writer = ProtobufWriter()

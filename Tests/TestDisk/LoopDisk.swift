@@ -1,8 +1,8 @@
 // A small ext4 file system in a file, whose power can be cut: writes that were not synced are lost, as on a real disk.
 // Needs root and loop devices. It must never stay mounted after a test.
 import Glibc
+import System
 import TestSupport
-import Worker
 
 package final class LoopDisk {
     private static let bytes: off_t = 192 << 20

@@ -5,9 +5,11 @@ import CLinux
 import Glibc
 import Logging
 import Network
+import NetworkAgents
+import NodeSetup
 import Proxy
+import System
 import Testing
-import Worker
 
 /// Names the namespace in which this process shall answer, instead of running tests.
 private let roleVariable = "TERN_TEST_ANNOUNCER"

@@ -2,10 +2,10 @@
 import API
 import Logging
 import NetPKI
+import NodeSetup
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct CertificateRotationTests {
     private struct Node {

@@ -5,7 +5,6 @@ import NodeHost
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct CgroupRemovalTests {
     private static let mount = "/sys/fs/cgroup"

@@ -5,7 +5,6 @@ import Fencing
 import Glibc
 import System
 import Testing
-import Worker
 
 @Suite struct FenceTests {
     private func lease(_ name: String, at second: Int, testimony: String = "a") -> JSON {

@@ -2,9 +2,10 @@
 // real rule sets in namespaces of the test.
 import API
 import Network
+import NodeSetup
 import Proxy
+import System
 import Testing
-import Worker
 
 struct FirewallRemedyTests {
     private let range = CIDR(IPAddress(v4: 0x0af4_0000), clamping: 16)

@@ -3,10 +3,11 @@
 import API
 import Logging
 import Network
+import NetworkAgents
+import NodeSetup
 import Proxy
 import System
 import Testing
-import Worker
 
 struct ForeignNetworkTests {
     private func inFolder(_ body: (String) throws -> Void) throws {

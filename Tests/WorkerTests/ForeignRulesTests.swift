@@ -4,10 +4,10 @@ import CLinux
 import Glibc
 import Logging
 import Network
+import NetworkAgents
 import Proxy
 import System
 import Testing
-import Worker
 
 /// Runs the program `nft` in the caller's network namespace, as another program on the node would.
 @discardableResult func runNft(_ script: String) throws -> String {

@@ -1,5 +1,5 @@
+import NodeSetup
 import Testing
-import Worker
 
 struct HostAbilitiesTests {
     @Test func `only a process with the capability may lower its containers' scores`() {

@@ -5,7 +5,6 @@ import Network
 import Pods
 import Proxy
 import Testing
-import Worker
 
 struct HostPortTests {
     private let pod = testPod([

@@ -12,7 +12,6 @@ import Pods
 import Synchronization
 import System
 import Testing
-import Worker
 
 func inScratch(_ body: (String) async throws -> Void) async throws {
     var template = Array("/tmp/kubelet-housekeeping-XXXXXX".utf8CString)

@@ -7,11 +7,11 @@ import NIOCore
 import NIOPosix
 import NodeHost
 import Pods
+import Supervision
 import Synchronization
 import System
 import TestSupport
 import Testing
-import Worker
 
 /// The far end of a runtime's socket, which holds every call until the test lets it go on.
 private final class StoppedRuntime: Sendable {

@@ -4,10 +4,11 @@ import CLinux
 import Glibc
 import Logging
 import Network
+import NetworkAgents
+import NodeSetup
 import Proxy
 import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct IPv6TrafficTests {

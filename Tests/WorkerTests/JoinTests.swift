@@ -2,8 +2,8 @@
 import API
 import NetBalancer
 import NetPKI
+import NodeSetup
 import Testing
-import Worker
 
 struct JoinTests {
     @Test func `a token has six and sixteen small letters and digits`() {

@@ -1,10 +1,10 @@
 // Programs that outlive the one that keeps them running: what the next keeper finds, and what it replaces.
 import Glibc
 import Logging
+import NodeSetup
 import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite struct KeptProcessTests {
     private func inFolder(_ body: (String) async throws -> Void) async throws {

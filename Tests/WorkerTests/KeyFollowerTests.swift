@@ -2,10 +2,10 @@
 import API
 import Logging
 import NetPKI
+import NodeSetup
 import Synchronization
 import System
 import Testing
-import Worker
 
 struct KeyFollowerTests {
     final class Warnings: Sendable {

@@ -1,7 +1,7 @@
 // `tern worker --config`: the file of a kubelet as flags.
 import API
+import NodeSetup
 import Testing
-import Worker
 
 struct KubeletFileTests {
     private func file(_ fields: String) throws -> KubeletFile {

@@ -1,10 +1,11 @@
 // A worker that starts while no master answers begins with the objects that it last knew.
 import API
 import Logging
+import NetworkAgents
+import NodeSetup
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct LastKnownTests {
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }

@@ -2,11 +2,11 @@
 import API
 import Glibc
 import NodeHost
+import NodeSetup
 import PodStorage
 import System
 import TestDisk
 import Testing
-import Worker
 
 private struct DeviceBench {
     let root: String

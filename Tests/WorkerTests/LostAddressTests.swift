@@ -3,12 +3,12 @@ import API
 import CRI
 import Kubelet
 import Network
+import NodeSetup
 import Pods
 import Synchronization
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct LostAddressTests {
     private static func ranges(_ text: String) -> [CIDR] { CIDR.list(text) ?? [] }

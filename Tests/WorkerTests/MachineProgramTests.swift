@@ -5,12 +5,12 @@ import Glibc
 import Kubelet
 import Logging
 import NodeHost
+import NodeSetup
 import PodStorage
 import Pods
 import Synchronization
 import System
 import Testing
-import Worker
 
 /// Remembers calls and answers them all alike.
 private final class Programs: Sendable {

@@ -1,8 +1,8 @@
 // The kernel's settings for the whole machine, on plain files in the kernel's place.
 import Logging
+import NodeSetup
 import System
 import Testing
-import Worker
 
 struct MachineSettingTests {
     private static let names = [

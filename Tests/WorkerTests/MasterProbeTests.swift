@@ -1,6 +1,6 @@
 // The balancer's reading of a master's answer to its health check.
 import NetBalancer
-import Worker
+import NodeSetup
 import Testing
 
 struct MasterProbeTests {

@@ -2,7 +2,6 @@
 import Glibc
 import System
 import TestSupport
-import Worker
 
 let canRunBus =
     Subprocess.find("dbus-daemon") != nil && Files.exists("/usr/lib/python3/dist-packages/dbus")

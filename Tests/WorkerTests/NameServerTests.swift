@@ -4,10 +4,10 @@ import DNSServer
 import Logging
 import NIOCore
 import NIOPosix
+import NodeSetup
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct NameServerTests {
     @Test func `the file is read whatever its line ends and blanks`() {

@@ -1,7 +1,7 @@
 import NetPKI
+import NodeSetup
 import System
 import Testing
-import Worker
 
 struct NodeNameTests {
     @Test func `a machine's name becomes one that the API takes, or is refused with a reason`() throws {

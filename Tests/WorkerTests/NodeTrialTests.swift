@@ -4,8 +4,8 @@ import Fencing
 import Health
 import Kubelet
 import Network
+import NodeTrials
 import Testing
-import Worker
 
 struct NodeTrialTests {
     private let start = ContinuousClock.now

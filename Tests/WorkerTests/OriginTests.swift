@@ -3,9 +3,10 @@ import API
 import CLinux
 import Glibc
 import Network
+import NetworkAgents
 import Proxy
+import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct OriginTests {

@@ -2,9 +2,10 @@
 // network that has the same number.
 import API
 import Network
+import NetworkAgents
 import Proxy
+import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct OverlayRepairTests {

@@ -1,7 +1,7 @@
 import API
 import Network
+import System
 import Testing
-import Worker
 
 /// A node with the ranges and addresses that the texts name.
 private func overlayPeer(_ node: String, _ networks: String..., at addresses: String...) throws -> OverlayPeer {

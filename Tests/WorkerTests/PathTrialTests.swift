@@ -4,10 +4,10 @@ import Health
 import Logging
 import NetDNS
 import Network
+import NodeTrials
 import Proxy
 import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct PathTrialTests {

@@ -2,9 +2,9 @@
 import API
 import CRI
 import Network
+import NodeSetup
 import Pods
 import Testing
-import Worker
 
 struct PodAddressTests {
     private func pods(node: [String], _ ports: JSON = [], seen: [String]) -> NodePods {

@@ -2,7 +2,6 @@
 import Network
 import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct PodWiresTests {

@@ -3,11 +3,11 @@ import API
 import CRI
 import Logging
 import Network
+import NetworkAgents
 import Pods
 import Proxy
 import Synchronization
 import Testing
-import Worker
 
 private func local(
     _ uid: String, _ address: String..., labels: [String: String] = [:], isStatic: Bool = false

@@ -2,7 +2,6 @@ import API
 import Network
 import Proxy
 import Testing
-import Worker
 
 /// Network policies on a real kernel.
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))

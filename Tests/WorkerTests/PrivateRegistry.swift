@@ -4,10 +4,10 @@ import API
 import CLinux
 import Glibc
 import NIOCore
+import NodeSetup
 import System
 import TestSupport
 import Testing
-import Worker
 
 final class PrivateRegistry: Sendable {
     @TaskLocal static var current: PrivateRegistry?

@@ -3,10 +3,10 @@ import API
 import Glibc
 import Kubelet
 import NodeHost
+import NodeSetup
 import Pods
 import System
 import Testing
-import Worker
 
 @Suite(
     .serialized,

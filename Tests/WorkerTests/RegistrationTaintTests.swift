@@ -1,6 +1,6 @@
 // `tern worker --register-with-taints`, in a kubelet's notation.
+import NodeSetup
 import Testing
-import Worker
 
 struct RegistrationTaintTests {
     private func taints(_ text: String) throws -> [String]? {

@@ -4,11 +4,11 @@ import API
 import Glibc
 import Kubelet
 import NodeHost
+import NodeSetup
 import Pods
 import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(
     .serialized,

@@ -1,7 +1,7 @@
 // Files with which an operator adds to the worker's own containerd.
+import NodeSetup
 import System
 import Testing
-import Worker
 
 struct RuntimeAdditionTests {
     private static let own = """

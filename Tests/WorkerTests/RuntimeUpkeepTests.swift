@@ -4,13 +4,14 @@ import CRI
 import Glibc
 import Kubelet
 import NodeHost
+import NodeSetup
 import PodStorage
 import Pods
+import Supervision
 import Synchronization
 import System
 import TestSupport
 import Testing
-import Worker
 
 private final class Flag: Sendable {
     private let value = Atomic<Bool>(false)

@@ -9,7 +9,6 @@ import Proxy
 import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct ServiceTrafficTests {

@@ -2,10 +2,10 @@
 import API
 import Logging
 import Network
+import NetworkAgents
 import Proxy
 import System
 import Testing
-import Worker
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))
 struct SetupRepairTests {

@@ -10,7 +10,6 @@ import Pods
 import System
 import TestSupport
 import Testing
-import Worker
 
 struct BusMessageTests {
     private let call = BusMessage(

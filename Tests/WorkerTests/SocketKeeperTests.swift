@@ -5,9 +5,9 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetDNS
+import NodeSetup
 import System
 import Testing
-import Worker
 
 @Suite(.serialized) struct SocketKeeperTests {
     private let logger = Logger(label: "keeper")

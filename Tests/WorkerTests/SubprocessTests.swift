@@ -1,8 +1,8 @@
 // Programs that the worker starts: what they inherit.
 import CLinux
 import Glibc
+import System
 import Testing
-import Worker
 
 @Suite
 struct SubprocessTests {

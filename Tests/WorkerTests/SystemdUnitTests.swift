@@ -6,7 +6,6 @@ import NodeHost
 import System
 import TestSupport
 import Testing
-import Worker
 
 @Suite(.enabled(if: canRunBus, "needs dbus-daemon, python3-dbus and python3-gi"), .timeLimit(.minutes(3)))
 struct SystemdUnitTests {

@@ -1,9 +1,9 @@
 // A balancer's probe compares the terms of several masters.
 import NIOCore
 import NetBalancer
+import NodeTrials
 import Synchronization
 import Testing
-import Worker
 
 struct TermProbeTests {
     private final class Masters: Sendable {

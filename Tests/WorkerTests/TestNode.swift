@@ -8,7 +8,6 @@ import Synchronization
 import System
 import TestSupport
 import Testing
-import Worker
 
 /// A test that needs root and `ip`.
 let canMakeNamespaces = Abilities.canMakeHosts && Subprocess.find("ip") != nil

@@ -9,13 +9,14 @@ import NIOPosix
 import NetHTTP
 import NetPKI
 import NodeHost
+import NodeSetup
 import PodStreams
 import Pods
+import Supervision
 import Synchronization
 import System
 import TestSupport
 import Testing
-import Worker
 
 /// Runs the calling test again in a process of its own, where `body` may change the user or the limits. `words` are a
 /// part of its name.

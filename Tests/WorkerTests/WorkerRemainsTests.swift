@@ -1,6 +1,6 @@
 import Glibc
+import NodeSetup
 import Testing
-import Worker
 
 struct WorkerRemainsTests {
     private func entry(_ pid: pid_t, _ parent: pid_t, _ command: String) -> ProcessTable.Entry {

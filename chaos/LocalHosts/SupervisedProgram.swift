@@ -1,8 +1,8 @@
 // A program that outlives the command which started it, and that a small shell starts again whenever it ends. The two
 // form a process group, so signals stand in for a host's power cut and freeze. It needs no privilege.
 import Glibc
+import NodeSetup
 import System
-import Worker
 
 package struct SupervisedProgram: Sendable {
     /// How long `kill` and `setFrozen` wait for the kernel.

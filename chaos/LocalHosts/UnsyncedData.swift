@@ -2,7 +2,6 @@
 // no written blocks on the disk yet. It must never name data that was synced.
 import Glibc
 import System
-import Worker
 
 /// Stop the writers, make the value, end the writers, and call `lose`.
 package struct UnsyncedData {

@@ -3,7 +3,7 @@
 import ArgumentParser
 import ChaosCore
 import Foundation
-import Worker
+import System
 
 @main
 struct Chaos: AsyncParsableCommand {

@@ -4,7 +4,7 @@
 import ArgumentParser
 import CLinux
 import Glibc
-import Worker
+import System
 
 struct Wire: ParsableCommand {
     static let configuration = CommandConfiguration(

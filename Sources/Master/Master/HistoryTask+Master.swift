@@ -2,8 +2,12 @@
 import API
 import Controllers
 import KVReplica
+import LeaderWork
 import Logging
+import MasterSetup
+import Monitoring
 import Operations
+import Serving
 
 extension HistoryTask {
     convenience init(

@@ -2,8 +2,13 @@
 import API
 import APIServer
 import Controllers
+import Encryption
+import Identity
 import KVReplica
+import LeaderWork
 import Logging
+import MasterSetup
+import Monitoring
 import NIOCore
 import Scheduler
 
@@ -115,9 +120,9 @@ extension SchedulerLoop: LeaderTask {
 }
 
 extension ValueEncryption: LeaderTask {
-    static var taskName: LeaderTaskName { .encryption }
-    func begin(_ term: LeaderTerm) { setLeaderTerm(term.number) }
-    func end() { setLeaderTerm(nil) }
+    package static var taskName: LeaderTaskName { .encryption }
+    package func begin(_ term: LeaderTerm) { setLeaderTerm(term.number) }
+    package func end() { setLeaderTerm(nil) }
 }
 
 /// The leader task that writes the availability of aggregated API servers into their APIService objects.

@@ -1,5 +1,11 @@
 // Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
 // The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
+import Encryption
+import Identity
+import LeaderWork
+import MasterSetup
+import Membership
+import Monitoring
 import Operations
 import API
 import APIClient
@@ -18,6 +24,8 @@ import NetHTTP
 import NetPKI
 import ProcessLog
 import Raft
+import Recovery
+import Serving
 import Synchronization
 import Tracing
 

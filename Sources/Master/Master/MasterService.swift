@@ -6,9 +6,14 @@ import API
 import APIClient
 import APIServer
 import Access
+import Encryption
 import Health
+import Identity
 import KVCore
 import KVReplica
+import LeaderWork
+import MasterSetup
+import Monitoring
 import NIOCore
 import NetHTTP
 import NetPKI
@@ -16,6 +21,7 @@ import Objects
 import Operations
 import ProcessLog
 import Raft
+import Serving
 import Synchronization
 
 struct MasterService: HTTPService {

@@ -5,8 +5,12 @@ import Health
 import KVCore
 import KVReplica
 import Logging
+import MasterSetup
+import Membership
+import Monitoring
 import Operations
 import Raft
+import Serving
 
 final class MasterTrials: Sendable {
     private let replica: Replica

@@ -1,7 +1,6 @@
 // Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
 // the worker leaves containers running, and the next start adopts them. `System` is re-exported because many functions
 // of this module throw its `FileError`.
-@_exported import System
 import API
 import APIClient
 import CRI
@@ -14,10 +13,15 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Network
+import NetworkAgents
 import NodeHost
+import NodeSetup
+import NodeTrials
 import Pods
 import ProcessLog
 import Proxy
+import Supervision
+import System
 import Tracing
 
 package final class WorkerNode: Sendable {

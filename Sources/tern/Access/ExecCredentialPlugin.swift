@@ -4,7 +4,7 @@ import API
 import NetPKI
 import Operations
 import Synchronization
-import Worker
+import System
 
 final class ExecCredentialPlugin: Sendable {
     private static let timeoutSeconds = 120

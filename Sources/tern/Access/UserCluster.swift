@@ -10,7 +10,7 @@ import NIOPosix
 import NetHTTP
 import NetPKI
 import Operations
-import Worker
+import System
 
 struct UserClusterArguments: ParsableArguments {
     @Option(

@@ -5,13 +5,12 @@ import APIClient
 import Adoption
 import KVCore
 import KVEtcd
-import Master
 import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
 import Operations
-import Worker
+import System
 
 struct AdoptionCheck {
     /// The minor versions of Kubernetes that a master can replace, and whose kubelets it serves.

@@ -5,9 +5,8 @@ import APIClient
 import Adoption
 import FoundationEssentials
 import Glibc
-import Master
 import Operations
-import Worker
+import System
 
 final class AdoptionSite {
     /// Added to the revision at each swap. Watchers list again, because the history before it counts as compacted.

@@ -5,7 +5,7 @@ import KVCore
 import KVEtcd
 import KVReplica
 import Objects
-import Worker
+import System
 
 extension Handback {
     /// etcd's next data, complete but not yet in its place. It is empty on a machine that joins.

@@ -8,7 +8,7 @@ import KVCore
 import KVReplica
 import Raft
 import Recovery
-import Worker
+import System
 
 struct Handback {
     /// Masters that have no majority for so long count as down.

@@ -6,7 +6,7 @@ import KVEtcd
 import NetPKI
 import Objects
 import Operations
-import Worker
+import System
 
 struct KubeadmBackup {
     let contents: SnapshotContents

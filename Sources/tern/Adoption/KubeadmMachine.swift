@@ -5,7 +5,7 @@ import Adoption
 import FoundationEssentials
 import Glibc
 import Operations
-import Worker
+import System
 
 struct KubeadmMachine {
     private static let stopSecondsMax: Int = 120

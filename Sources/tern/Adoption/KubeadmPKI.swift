@@ -1,9 +1,9 @@
 // kubeadm's `pki` directory, from which a master takes the cluster's CAs and keys.
 import Adoption
-import Master
+import Identity
 import NetPKI
 import Objects
-import Worker
+import System
 
 struct KubeadmPKI {
     /// The files of a master's identity, each with its source in kubeadm's `pki`. The last marks the identity as complete.

@@ -1,5 +1,5 @@
 // Repeats a step of `tern adopt` until it succeeds, and tells the operator what a long wait is for.
-import Worker
+import System
 
 struct Patience {
     private static let quietMilliseconds: Int = 3000

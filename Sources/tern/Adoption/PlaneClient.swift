@@ -12,7 +12,7 @@ import NIOPosix
 import NetGRPC
 import NetHTTP
 import NetPKI
-import Worker
+import System
 
 final class PlaneClient {
     enum Plane: String { case kubernetes = "kubeadm's control plane", tern = "Tern" }

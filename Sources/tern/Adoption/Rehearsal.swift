@@ -5,14 +5,14 @@ import API
 import APIClient
 import Adoption
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
 import KVReplica
-import Master
 import Objects
 import Operations
 import Raft
-import Worker
+import System
 
 struct Rehearsal {
     private static let pageSize: Int = 500

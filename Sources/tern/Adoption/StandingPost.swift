@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
-import Worker
+import System
 
 struct StandingPost: HTTPService {
     static let path: String = "/tern/standing"

@@ -8,7 +8,7 @@ import KVCore
 import KVEtcd
 import Objects
 import Operations
-import Worker
+import System
 
 struct Takeover {
     private static let importsMax: Int = 4

@@ -3,16 +3,16 @@
 import API
 import Adoption
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
-import Master
 import NIOCore
 import NIOPosix
 import NetGRPC
 import NetPKI
 import Operations
 import Recovery
-import Worker
+import System
 
 struct WayBack {
     /// A check warns this long before a certificate expires.

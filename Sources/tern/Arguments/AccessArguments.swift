@@ -6,8 +6,9 @@ import Access
 import ArgumentParser
 import Logging
 import Master
+import MasterSetup
 import NetPKI
-import Worker
+import System
 
 struct AccessArguments: ParsableArguments {
     @OptionGroup var authorization: AuthorizationArguments

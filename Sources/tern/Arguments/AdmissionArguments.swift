@@ -2,8 +2,7 @@
 import API
 import Admission
 import ArgumentParser
-import Master
-import Worker
+import MasterSetup
 
 struct AdmissionArguments: ParsableArguments {
     @Option(

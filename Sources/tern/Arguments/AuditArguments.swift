@@ -3,7 +3,6 @@ import System
 import API
 import APIServer
 import ArgumentParser
-import Worker
 
 struct AuditArguments: ParsableArguments {
     @Option(help: "An audit policy (audit.k8s.io/v1): which requests are recorded, and how much of them.")

@@ -5,7 +5,7 @@ import Access
 import ArgumentParser
 import Logging
 import Master
-import Worker
+import MasterSetup
 
 struct AuthorizationArguments: ParsableArguments {
     @Option(

@@ -3,8 +3,9 @@
 import ArgumentParser
 import Logging
 import Master
+import MasterSetup
 import NetPKI
-import Worker
+import System
 
 struct CertificateArguments: ParsableArguments {
     @Option(help: "A certificate (PEM) for clients that reach the API by one of its DNS names. Reread every minute.")

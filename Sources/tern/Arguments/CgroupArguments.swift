@@ -1,6 +1,6 @@
 // The flags of `tern worker` about cgroups, named as the kubelet's flag and setting.
 import ArgumentParser
-import Worker
+import NodeSetup
 
 struct CgroupArguments: ParsableArguments {
     @Option(

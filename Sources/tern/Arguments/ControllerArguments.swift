@@ -3,7 +3,7 @@
 import ArgumentParser
 import Controllers
 import Logging
-import Master
+import MasterSetup
 import Scheduler
 
 struct ControllerArguments: ParsableArguments {

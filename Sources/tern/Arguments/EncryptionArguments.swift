@@ -1,6 +1,6 @@
 // The flags of `tern master` for encryption at rest. The `--encryption-provider-config` flags are kube-apiserver's.
 import ArgumentParser
-import Master
+import MasterSetup
 
 struct EncryptionArguments: ParsableArguments {
     @Option(

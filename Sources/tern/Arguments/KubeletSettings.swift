@@ -2,8 +2,9 @@
 // command line. So the command line takes precedence, and later code sees only one list of flags.
 import API
 import ArgumentParser
+import NodeSetup
 import Operations
-import Worker
+import System
 
 struct KubeletSettings {
     private static let configFlag = "--config"

@@ -1,7 +1,7 @@
 // The flags that leave parts of the pod network (overlay, NetworkPolicies, service proxy) to another program.
 // `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
-import Master
+import MasterSetup
 import Network
 
 struct NetworkArguments: ParsableArguments {

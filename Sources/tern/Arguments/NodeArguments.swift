@@ -1,7 +1,7 @@
 // The flags of `tern worker` about its Node object and about how much of the machine pods, images and logs may use,
 // named as the kubelet's.
 import ArgumentParser
-import Worker
+import NodeSetup
 
 struct NodeArguments: ParsableArguments {
     @Option(help: "Labels to add to the node when the worker starts, if missing: key=value,...")

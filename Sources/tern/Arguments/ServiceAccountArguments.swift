@@ -2,9 +2,9 @@
 // services that accept these tokens need an issuer that they can reach.
 import ArgumentParser
 import FoundationEssentials
-import Master
+import MasterSetup
 import NetPKI
-import Worker
+import System
 
 struct ServiceAccountArguments: ParsableArguments {
     @Option(

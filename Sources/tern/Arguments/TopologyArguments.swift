@@ -1,7 +1,7 @@
 // The flags of `tern worker` about NUMA nodes, memory and swap, named as the kubelet's.
 import ArgumentParser
 import Glibc
-import Worker
+import NodeSetup
 
 struct TopologyArguments: ParsableArguments {
     @Option(

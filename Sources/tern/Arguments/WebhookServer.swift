@@ -6,7 +6,7 @@ import NetHTTP
 import NetPKI
 import Operations
 import Synchronization
-import Worker
+import System
 
 struct WebhookServer {
     let endpoint: HTTPEndpoint

@@ -7,7 +7,7 @@ import KVCore
 import KVEtcd
 import Operations
 import Recovery
-import Worker
+import System
 
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -5,15 +5,14 @@ import APIClient
 import ArgumentParser
 import Glibc
 import Health
+import Identity
 import KVReplica
-import Master
 import NIOCore
 import NetBalancer
 import NetHTTP
 import NetPKI
 import Operations
 import System
-import Worker
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

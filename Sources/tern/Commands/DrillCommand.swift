@@ -6,15 +6,17 @@ import ArgumentParser
 import ChaosCore
 import Drill
 import Glibc
+import Identity
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import NodeSetup
+import NodeTrials
 import Operations
-import Worker
+import System
 
 struct DrillCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

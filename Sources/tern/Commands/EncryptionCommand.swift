@@ -3,13 +3,13 @@
 import API
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
-import Master
 import NetPKI
 import Objects
 import Operations
-import Worker
+import System
 
 struct EncryptionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -4,8 +4,10 @@ import ArgumentParser
 import CLinux
 import Envtest
 import Glibc
+import Identity
 import Logging
 import Master
+import MasterSetup
 import NIOPosix
 import NetPKI
 import System

@@ -1,7 +1,6 @@
 // Commands that kill, freeze and isolate hosts of the development cluster, to try its behaviour under faults.
 import ArgumentParser
 import Glibc
-import Worker
 
 /// A host named on the command line. A host is a set of Linux namespaces that acts as one machine of the cluster.
 struct HostArgument: ParsableArguments {

@@ -7,8 +7,8 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetHTTP
+import Supervision
 import System
-import Worker
 
 struct AddressCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -2,8 +2,9 @@
 // worker of this machine; `tern image list` shows the images.
 import ArgumentParser
 import LocalHosts
+import NodeSetup
 import Operations
-import Worker
+import System
 
 struct ImageCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -5,11 +5,11 @@ import API
 import APIClient
 import ArgumentParser
 import Glibc
-import Master
+import Identity
 import NetPKI
 import Operations
 import Recovery
-import Worker
+import System
 
 struct InitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -10,9 +10,9 @@ import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Operations
 import Recovery
-import Worker
 
 struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

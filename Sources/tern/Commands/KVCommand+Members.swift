@@ -1,10 +1,10 @@
 // How `tern kv` finds the other members of its cluster: from flags, from running members and from its data directory.
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVReplica
 import Logging
-import Master
 import NIOCore
 import Raft
 import System

@@ -3,12 +3,12 @@
 import ArgumentParser
 import CLinux
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
 import KVGateway
 import KVReplica
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetPKI

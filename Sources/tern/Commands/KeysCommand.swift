@@ -3,10 +3,9 @@
 // steps and lists the credentials that the third will invalidate. `finish` does the third.
 import API
 import ArgumentParser
-import Master
+import Identity
 import NetPKI
 import Operations
-import Worker
 
 extension ClusterKey: ExpressibleByArgument {}
 

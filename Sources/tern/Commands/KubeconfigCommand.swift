@@ -4,7 +4,7 @@ import API
 import APIClient
 import Access
 import ArgumentParser
-import Master
+import Identity
 import NetPKI
 import Operations
 

@@ -1,5 +1,6 @@
 // `tern master`: runs one master of a cluster in the foreground. It translates the flags into a `MasterConfiguration`,
 // starts the `MasterNode`, and stops it on SIGTERM or SIGINT.
+import Identity
 import KVReplica
 import API
 import Access
@@ -10,14 +11,17 @@ import Glibc
 import LocalHosts
 import Logging
 import Master
+import MasterSetup
+import Monitoring
 import NIOCore
 import NIOPosix
 import NetHTTP
 import Network
+import NodeSetup
 import Objects
 import Operations
 import ProcessLog
-import Worker
+import System
 
 struct LogArguments: ParsableArguments {
     @Option(help: "The log level: trace, debug, info, notice, warning, error or critical.")

@@ -4,17 +4,18 @@
 import API
 import APIClient
 import ArgumentParser
+import Identity
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetBalancer
+import NodeSetup
 import Protobuf
 import NetHTTP
 import NetPKI
 import Operations
 import Recovery
-import Worker
+import System
 
 struct MasterJoin {
     private static let readyTimeoutSeconds = 120

@@ -3,9 +3,10 @@
 // master adopts it, or replaces it if its binary or flags differ.
 import ArgumentParser
 import Logging
+import NodeSetup
 import Operations
 import Recovery
-import Worker
+import System
 
 struct MasterWorker {
     /// The taint that keeps pods off masters unless they tolerate it.

@@ -3,8 +3,8 @@
 // change the data of a stopped one.
 import API
 import ArgumentParser
+import Identity
 import KVEtcd
-import Master
 import NetGRPC
 import NetHTTP
 import NetPKI

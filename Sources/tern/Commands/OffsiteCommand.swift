@@ -3,9 +3,9 @@ import API
 import APIClient
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
-import Master
 import Operations
 import Protobuf
 import System

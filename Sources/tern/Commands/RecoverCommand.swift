@@ -5,7 +5,6 @@ import ArgumentParser
 import Glibc
 import KVCore
 import KVReplica
-import Master
 import Raft
 import Recovery
 import System

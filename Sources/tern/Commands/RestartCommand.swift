@@ -5,7 +5,7 @@ import APIClient
 import ArgumentParser
 import Glibc
 import NetHTTP
-import Worker
+import System
 
 struct RestartCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

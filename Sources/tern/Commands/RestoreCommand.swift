@@ -6,15 +6,16 @@ import API
 import Adoption
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
 import KVReplica
-import Master
 import NetPKI
+import NodeSetup
 import Operations
 import Raft
 import Recovery
-import Worker
+import System
 
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

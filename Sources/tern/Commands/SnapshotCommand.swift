@@ -3,10 +3,10 @@
 import API
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
 import KVReplica
-import Master
 import NetPKI
 import Raft
 import Recovery

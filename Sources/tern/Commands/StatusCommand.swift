@@ -6,15 +6,14 @@ import APIClient
 import ArgumentParser
 import Glibc
 import Health
+import Identity
 import KVReplica
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
 import Operations
-import Worker
 
 /// Each master's response to `/tern/status`; nil for a master that did not respond.
 struct MastersReport {

@@ -2,8 +2,10 @@
 // them running, so that a new version of the worker finds them. The package runs this before it is removed.
 import ArgumentParser
 import Logging
+import NodeSetup
 import Operations
-import Worker
+import Supervision
+import System
 
 struct StopCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

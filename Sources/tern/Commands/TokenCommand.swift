@@ -4,8 +4,8 @@ import API
 import APIClient
 import ArgumentParser
 import Controllers
+import NodeSetup
 import Operations
-import Worker
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

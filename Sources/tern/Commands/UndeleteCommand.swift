@@ -4,12 +4,12 @@ import API
 import APIClient
 import ArgumentParser
 import Glibc
+import Identity
 import KVCore
 import KVEtcd
-import Master
 import Objects
 import Operations
-import Worker
+import System
 
 struct UndeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

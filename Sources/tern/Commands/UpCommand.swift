@@ -5,7 +5,8 @@ import ArgumentParser
 import Glibc
 import Health
 import LocalHosts
-import Worker
+import NodeSetup
+import System
 
 struct UpCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -8,7 +8,7 @@ import NIOCore
 import NetHTTP
 import NetPKI
 import Operations
-import Worker
+import System
 
 struct UpgradeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -6,7 +6,10 @@ import Logging
 import NIOPosix
 import NetBalancer
 import Network
+import NodeSetup
+import NodeTrials
 import Operations
+import System
 import Worker
 
 struct WorkerCommand: AsyncParsableCommand {

@@ -3,11 +3,10 @@
 // `HostProcess`).
 import API
 import Glibc
+import Identity
 import LocalHosts
-import Master
 import NetPKI
 import System
-import Worker
 
 struct Cluster {
     /// The cluster's hosts, addresses and file paths.

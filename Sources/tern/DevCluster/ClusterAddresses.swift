@@ -1,7 +1,7 @@
 // The addresses of a development cluster, for one or both families. The families are chosen at the first start and kept
 // in a file, so that every command finds the same ones.
 import API
-import Worker
+import System
 
 /// The address families of a cluster, the primary one first, and its ranges.
 struct ClusterAddresses: Hashable {

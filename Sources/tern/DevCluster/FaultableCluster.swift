@@ -1,7 +1,7 @@
 // The hosts of a development cluster as `tern fault` and `tern test` use them.
 import Glibc
+import Identity
 import LocalHosts
-import Master
 import NetBalancer
 import NetPKI
 import System

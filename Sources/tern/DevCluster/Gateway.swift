@@ -13,7 +13,9 @@ import NetBalancer
 import NetDNS
 import NetHTTP
 import NetPKI
-import Worker
+import NodeSetup
+import NodeTrials
+import System
 
 struct Gateway {
     static let firstPort = 16443

@@ -1,7 +1,8 @@
 // The checks of `tern doctor` for the hosts of the development cluster. They run in the switch's network namespace.
 import Glibc
+import NodeSetup
 import Operations
-import Worker
+import System
 
 struct HostHealth {
     var layout: Layout

@@ -1,7 +1,8 @@
 // What a host of the development cluster has put into the kernel. Its network namespace outlives its processes, whereas
 // a machine that loses power starts with none of this. Other programs' nftables tables stay, because a machine loads
 // its firewall again when it boots.
-import Worker
+import NodeSetup
+import System
 
 struct HostKernelState {
     var layout: Layout

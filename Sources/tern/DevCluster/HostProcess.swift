@@ -5,7 +5,8 @@
 // `HostScript` has the steps that make a host.
 import Glibc
 import LocalHosts
-import Worker
+import NodeSetup
+import System
 
 struct HostProcess {
     var layout: Layout

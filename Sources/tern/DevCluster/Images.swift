@@ -1,7 +1,8 @@
 // The images that `make up` provides. They are built here from the machine's busybox, so that no registry is needed.
 // `tern.local/web` answers HTTP on port 8080 with its pod's name and version. `tern.local/tools` has a shell, the usual
 // tools, and the machine's own wget, because the wget in Debian's busybox crashes when given a timeout.
-import Worker
+import NodeSetup
+import System
 
 enum ClusterImages {
     /// Version of the images' content: increase it with each change, so that workers get the new images.

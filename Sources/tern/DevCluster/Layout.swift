@@ -5,7 +5,7 @@ import API
 import Crypto
 import Glibc
 import LocalHosts
-import Worker
+import System
 
 /// One host of the development cluster.
 struct Host: Hashable {

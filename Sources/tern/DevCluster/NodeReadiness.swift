@@ -2,8 +2,8 @@
 // because the API keeps a node's last report even if the machine has crashed since.
 import API
 import Glibc
+import NodeSetup
 import System
-import Worker
 
 /// Seconds since the epoch, as in the API's times.
 typealias WallTime = Int64

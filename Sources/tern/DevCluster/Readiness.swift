@@ -10,7 +10,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Objects
-import Worker
+import System
 
 struct Readiness {
     private static let firstVerdictSeconds: Int = 3

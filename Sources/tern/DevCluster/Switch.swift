@@ -2,7 +2,7 @@
 // each host's namespace. Nothing is created in the root namespace. Every step is idempotent and checks only its own
 // result, so an interrupted setup can be repeated. A cluster on loopback has no switch.
 import Glibc
-import Worker
+import System
 
 struct Switch {
     var layout: Layout

@@ -2,10 +2,10 @@
 // irrevocable one for emergencies.
 import API
 import Access
-import Master
+import Identity
 import NetPKI
 import Operations
-import Worker
+import System
 
 enum Administrator {
     static let name = "tern-admin"

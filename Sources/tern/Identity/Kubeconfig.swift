@@ -1,6 +1,6 @@
 // Builds an administrator's kubeconfig from a cluster's `pki` directory.
 import API
-import Master
+import Identity
 import NetPKI
 
 extension ClusterIdentity {

@@ -1,9 +1,9 @@
 // Issues a node's certificate directly from the cluster's `pki` directory. The development cluster and Docker Compose
 // use it instead of a join token. Existing files are kept.
 import Glibc
-import Master
+import Identity
 import NetPKI
-import Worker
+import System
 
 enum NodeCertificate {
     /// How long to wait for the identity, since a worker may start before the first master has written it.

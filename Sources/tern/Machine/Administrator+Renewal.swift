@@ -1,8 +1,8 @@
 // Reissues this machine's administrator kubeconfigs after a key rotation.
 import ArgumentParser
-import Master
+import Identity
 import Operations
-import Worker
+import System
 
 extension Administrator {
     /// Reissues this machine's files, after the cluster's CA has changed.

@@ -2,7 +2,7 @@
 // and a master that joins with a replaced key would accept that key again.
 import API
 import APIClient
-import Master
+import Identity
 import NIOCore
 import NetBalancer
 import NetHTTP

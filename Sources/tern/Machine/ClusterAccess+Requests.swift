@@ -3,16 +3,17 @@
 import API
 import APIClient
 import Controllers
+import Identity
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Objects
 import Operations
-import Worker
+import System
 
 /// A member of the store, as a master's `/tern/status` lists it.
 struct StoreMember: Hashable {

@@ -1,13 +1,12 @@
 // Finds the cluster that a command should act on, and creates a client with an administrator's certificate for it.
 import APIClient
 import ArgumentParser
+import Identity
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetPKI
 import Operations
-import Worker
 
 /// The cluster of a command: the development cluster of this directory, that of this machine's master, or one whose
 /// identity directory (its CAs and keys) is on this machine.

@@ -1,7 +1,7 @@
 // The requests of the commands that remove and replace machines: who belongs to the cluster, and signed orders.
 import API
 import APIClient
-import Master
+import Identity
 import Objects
 import Operations
 import Recovery

@@ -1,7 +1,7 @@
 // The flags with which a command reaches a member of the replicated store, and the client for it.
 import ArgumentParser
+import Identity
 import KVEtcd
-import Master
 import NIOPosix
 import NetGRPC
 import NetPKI

@@ -1,9 +1,10 @@
 // The master of this machine, from the settings of its service. Commands use it when the operator names no other one.
 import API
-import Master
+import Identity
 import NetPKI
+import NodeSetup
 import Operations
-import Worker
+import System
 
 struct InstalledMaster {
     /// The port on which a master serves etcd's client API.

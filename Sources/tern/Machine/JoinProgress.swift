@@ -1,6 +1,6 @@
 // Records how far `tern join` got in making this machine a master, so that a repeated command resumes there. Otherwise
 // `--replace` would move aside the data that it has just created.
-import Worker
+import System
 
 struct JoinProgress {
     enum Stage: String {

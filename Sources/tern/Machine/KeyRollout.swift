@@ -3,15 +3,15 @@
 // rotation.
 import API
 import APIClient
+import Identity
 import Logging
-import Master
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
 import Operations
-import Worker
+import System
 
 struct KeyRollout {
     private static let restartTimeoutSeconds = 120

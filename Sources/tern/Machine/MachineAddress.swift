@@ -2,8 +2,9 @@
 import API
 import Glibc
 import Network
+import NodeSetup
 import Operations
-import Worker
+import System
 
 enum MachineAddress {
     /// IFF_UP of netdevice(7).

@@ -1,7 +1,8 @@
 // The checks and advice of `tern doctor` and `tern join` about this machine's firewalls.
 import API
+import NodeSetup
 import Operations
-import Worker
+import System
 
 enum MachineFirewall {
     /// Prints the problems and the commands that fix them.

@@ -3,8 +3,9 @@ import API
 import Glibc
 import LocalHosts
 import NetPKI
+import NodeSetup
 import Operations
-import Worker
+import System
 
 struct MachineHealth {
     static let backupDirectory = "/var/backups/tern"

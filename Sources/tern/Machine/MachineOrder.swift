@@ -2,7 +2,7 @@
 // CA signs it: a certificate names the order's hash and the group `system:masters`, which the API never issues.
 import API
 import Crypto
-import Master
+import Identity
 import NetPKI
 import Objects
 

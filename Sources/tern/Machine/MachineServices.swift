@@ -4,7 +4,7 @@ import ArgumentParser
 import Glibc
 import LocalHosts
 import Operations
-import Worker
+import System
 
 struct MachineServices: ParsableArguments {
     static let defaultDataDirectory = "/var/lib/tern"

@@ -2,14 +2,14 @@
 // The store keeps its data and its member ID. It is idempotent.
 import API
 import Glibc
+import Identity
 import KVReplica
-import Master
 import NetBalancer
 import Network
 import Operations
 import Protobuf
 import Raft
-import Worker
+import System
 
 struct MasterAddressChange {
     private static let timeoutSeconds = 60

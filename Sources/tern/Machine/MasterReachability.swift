@@ -6,8 +6,8 @@ import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Operations
-import Worker
 
 struct MasterReachability {
     private static let responseTimeoutSeconds: Int64 = 5

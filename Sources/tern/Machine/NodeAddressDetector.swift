@@ -6,7 +6,7 @@ import Logging
 import NetBalancer
 import Network
 import Operations
-import Worker
+import System
 
 struct NodeAddressDetector {
     private static let checkInterval: Duration = .seconds(3)

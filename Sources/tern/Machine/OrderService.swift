@@ -1,9 +1,10 @@
 // Carries out the verified orders of a master or worker. Orders come from `tern remove` and `tern config` on a master.
 import API
 import ArgumentParser
+import NodeSetup
 import Operations
 import Recovery
-import Worker
+import System
 
 struct OrderService: Sendable {
     let role: ServiceFlags.Role

@@ -1,6 +1,6 @@
 // Finds the program that occupies a port of this machine's master or worker.
+import Identity
 import LocalHosts
-import Master
 import Operations
 
 extension PortHolder {

@@ -2,7 +2,7 @@
 // and no supervisor is needed. If the binary was replaced meanwhile, the new version starts.
 import Glibc
 import Synchronization
-import Worker
+import System
 
 enum ProgramRestart {
     private static let isRequested = Atomic(false)

@@ -3,7 +3,7 @@
 import API
 import Glibc
 import Operations
-import Worker
+import System
 
 struct SavedArchive {
     private static let timeoutSeconds = 3600

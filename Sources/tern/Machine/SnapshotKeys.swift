@@ -1,7 +1,6 @@
 // Collects the keys for decrypting a snapshot's values: this master's, and those in the backup, which may be older.
 import API
 import KVCore
-import Master
 import NetPKI
 import Objects
 import Operations

@@ -1,7 +1,8 @@
 // Programs that a worker needs on its machine, and the packages that contain them.
 import Glibc
+import NodeSetup
 import Operations
-import Worker
+import System
 
 enum WorkerPrerequisites {
     private struct Prerequisite {

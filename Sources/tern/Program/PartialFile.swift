@@ -1,7 +1,7 @@
 // Writes a file under a temporary name and renames it when complete, so that an interrupted command leaves no truncated
 // file.
 import Glibc
-import Worker
+import System
 
 /// A file that gets its name when it is complete.
 final class PartialFile {

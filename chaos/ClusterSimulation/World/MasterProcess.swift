@@ -4,8 +4,8 @@ import API
 import KVCore
 import APIServer
 import Controllers
+import LeaderWork
 import Logging
-import Master
 import NIOCore
 import NetHTTP
 import Objects

@@ -2,7 +2,7 @@
 // driver.
 import API
 import APIServer
-import Master
+import LeaderWork
 import Objects
 import Raft
 

@@ -1,8 +1,8 @@
 // One of the user's programs, in a process group of its own.
 import Glibc
 import LocalHosts
+import NodeSetup
 import System
-import Worker
 
 struct UserProcess: Sendable {
     enum Purpose: String, Sendable { case command, `operator`, check }

@@ -7,8 +7,8 @@ import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
+import NodeSetup
 import System
-import Worker
 
 struct RoundCluster: Sendable {
     /// Masters are processes, and workers simulated.

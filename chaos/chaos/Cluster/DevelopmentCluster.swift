@@ -13,7 +13,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
-import Worker
+import System
 
 struct DevelopmentCluster: Sendable {
     /// The process that balances clients over the masters.

@@ -1,6 +1,6 @@
 // Wall clocks of single hosts. Hosts share the kernel's clock, so that a master with one of its own runs with
 // libfaketime.
-import Worker
+import System
 
 enum HostClock {
     /// The library that gives programs a wall clock of their own; a file of the host sets it.

@@ -4,7 +4,7 @@ import API
 import APIClient
 import Drill
 import NetHTTP
-import Worker
+import System
 
 struct PublicNetwork: Sendable {
     static let address: String = "10.89.0.170"

@@ -1,7 +1,7 @@
 // Faults of disks and of data at rest. All but the last need a master's store on a `SmallDisk`.
 import ChaosCore
 import Glibc
-import Worker
+import System
 
 /// Silence on the network, then death; the disk loses what was not synced.
 struct PowerCut: Fault {

@@ -4,7 +4,7 @@ import API
 import ChaosCore
 import Glibc
 import NetPKI
-import Worker
+import System
 
 /// Sets the wall clock of a master forward by an hour while it runs. Hosts share the kernel's clock, so each master
 /// runs with libfaketime, which asks a file of the host for the difference.

@@ -2,7 +2,7 @@
 // host's own namespace; loss and delay are made by a wire in user space (`Wire`), since not every kernel has netem.
 import ChaosCore
 import Glibc
-import Worker
+import System
 
 /// Pulls the host's cable.
 struct Isolation: Fault {

@@ -1,7 +1,7 @@
 // Faults of processes: a host's, its container runtime's, the balancer's; and a change of leadership without any fault.
 import ChaosCore
 import Glibc
-import Worker
+import System
 
 /// Kills every process; the disk keeps what was written.
 struct Kill: Fault {

@@ -3,7 +3,7 @@
 // while the master is stopped.
 import Drill
 import Glibc
-import Worker
+import System
 
 struct SmallDisk: Sendable {
     static let megabytes = 768

@@ -1,7 +1,8 @@
 // Faults that leave a worker half broken: its process runs, but a part of what it has set up is gone or hangs.
 import ChaosCore
+import NodeSetup
 import Synchronization
-import Worker
+import System
 
 /// A change of a worker's machine, as lines of shell that run inside it.
 struct Damage: Sendable {

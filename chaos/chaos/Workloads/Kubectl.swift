@@ -3,7 +3,7 @@
 import Drill
 import ChaosCore
 import Synchronization
-import Worker
+import System
 
 final class Kubectl: Workload {
     static let name = "kubectl"

@@ -6,7 +6,7 @@ import API
 import APIClient
 import ChaosCore
 import Synchronization
-import Worker
+import System
 
 final class Requests: Workload {
     static let name = "requests"

@@ -1,0 +1,70 @@
+// Lets a node come back whose certificate expired while it was off (decision 0041). The answer certifies the same key
+// for one more day, so it is of use only to the holder of that key, and the request needs no credentials.
+import API
+import Logging
+import NetPKI
+
+package struct ReturningNodes: Sendable {
+    private static let prefix: String = "system:node:"
+    package static let certificateBytesMax: Int = 16 << 10
+    /// The time within which a new leader hears from every living node.
+    private static let heartbeatWait: Duration = .seconds(8)
+
+    let authority: CertificateAuthority
+    package let client: any ObjectClient
+    package let logger: Logger
+
+    package init(authority: CertificateAuthority, client: any ObjectClient, logger: Logger) {
+        self.authority = authority
+        self.client = client
+        self.logger = logger
+    }
+
+    package func prolong(_ pem: String, _ heartbeats: HeartbeatService) async throws(StatusError) -> String {
+        let now: Int64 = wallClockSeconds()
+        let old: ClientCertificate
+        do throws(PKIError) {
+            guard pem.utf8.count <= Self.certificateBytesMax else { throw .malformed("the certificate is too large") }
+            let leaf: ClientCertificate = try ClientCertificate(pem: pem)
+            old = try TrustBundle(pem: authority.certificatePEM).verifyClient([leaf.der], now: leaf.notAfter - 1)
+        } catch { throw Self.refusal("\(error)") }
+        guard old.commonName.hasPrefix(bytes: Self.prefix), old.organizations == ["system:nodes"], old.notAfter < now
+        else {
+            throw Self.refusal("this is no expired certificate of a node")
+        }
+        let name: String = String(old.commonName.dropFirst(Self.prefix.count))
+        let lease: JSON
+        do {
+            _ = try await client.get(.nodes, namespace: nil, name: name)
+            lease = try await client.get(.leases, namespace: "kube-node-lease", name: name)
+        } catch { throw error.isNotFound ? Self.refusal("the Node \(name) or its Lease was deleted") : error }
+        guard let heard = try await lastReport(of: name, lease, heartbeats), Double(old.notBefore) <= heard,
+            heard <= Double(old.notAfter)
+        else {
+            throw Self.refusal("the node \(name) has last reported with another certificate")
+        }
+        logger.notice("a node returns with an expired certificate", metadata: ["node": "\(name)"])
+        do { return try authority.prolong(old, until: now + 86_400) } catch { throw Status.internalError("\(error)") }
+    }
+
+    /// The time of the node's last sign of life. Its Lease is stored only once a minute, so the leader is asked too.
+    private func lastReport(
+        of node: String, _ lease: JSON, _ heartbeats: HeartbeatService
+    ) async throws(StatusError) -> Double? {
+        guard let renewed = lease["spec", "renewTime"]?.string.flatMap(Timestamp.parse) else { return nil }
+        let mayLive = Timestamp.nowSeconds() < renewed + Double(lease["spec", "leaseDurationSeconds"]?.int ?? 0)
+        let unknown = Status.serviceUnavailable("no leader has said when the node \(node) last reported")
+        var last = await heartbeats.lastHeartbeat(of: node)
+        if mayLive, last == .never {
+            do { try await Task.sleep(for: Self.heartbeatWait) } catch { throw unknown }
+            last = await heartbeats.lastHeartbeat(of: node)
+        }
+        switch last {
+        case .at(let time): return max(time, renewed)
+        case .unknown where mayLive: throw unknown
+        case .unknown, .never: return renewed
+        }
+    }
+
+    private static func refusal(_ reason: String) -> StatusError { Status.failure("Forbidden", reason, code: 403) }
+}

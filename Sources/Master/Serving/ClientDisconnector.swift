@@ -1,0 +1,97 @@
+// Disconnects clients gracefully from a master that does not serve, so that a load balancer routes them to one that
+// does. `DismissalPlan` decides when. If no master serves, clients reconnect and get 503.
+import API
+import APIServer
+import KVCore
+import KVReplica
+import Logging
+import Raft
+import Synchronization
+
+package final class ClientDisconnector: Sendable {
+    /// An interruption can turn into an outage early, so it is looked at again after this time.
+    private static let pauseMax: Duration = .milliseconds(500)
+
+    private struct State {
+        var plan: DismissalPlan
+        /// nil before the start and after the stop.
+        var disconnect: (@Sendable () -> Void)?
+        /// The task that disconnects clients. It ends with the interruption.
+        var task: Task<Void, Never>?
+    }
+
+    private let replica: Replica
+    private let logger: Logger
+    private let state: Mutex<State>
+
+    package init(_ replica: Replica, _ logger: Logger) {
+        (self.replica, self.logger) = (replica, logger)
+        let settings = replica.configuration
+        let timeout = Duration.milliseconds(Int64(settings.raft.electionTicksMax) * settings.tickMilliseconds)
+        state = Mutex(State(plan: DismissalPlan(electionTimeoutMax: timeout)))
+    }
+
+    /// Follows interruptions from now on.
+    package func start(_ disconnect: @escaping @Sendable () -> Void) {
+        state.withLock { $0.disconnect = disconnect }
+        replica.onInterruption { [weak self] in self?.followInterruption() }
+    }
+
+    package func stop() {
+        state.withLock { $0.disconnect = nil }
+        state.withLock { $0.task.take() }?.cancel()
+    }
+
+    /// The term for a health response. `elsewhere` is the term of a leader that the asking balancer has found. Anybody
+    /// may claim one, so it has no effect on a master whose reads are confirmed.
+    package func term(hearing elsewhere: UInt64?) -> UInt64 {
+        let (term, interruption) = replica.service
+        guard let interruption else {
+            if let elsewhere, Term(elsewhere) > term { replica.doubtLeader() }
+            return term.rawValue
+        }
+        if let elsewhere,
+            state.withLock({ $0.plan.yields(to: Term(elsewhere), from: term, in: interruption, now: .now) })
+        {
+            logger.info("other masters serve: sending the clients there, because \(interruption.reason)")
+            disconnectClients()
+            Task { await abandonRequests() }
+        }
+        return LeaderHeader.noTerm
+    }
+
+    private func disconnectClients() { state.withLock { $0.disconnect }?() }
+
+    /// Only a connection that is already closing makes its client repeat a refused request. The second turn is for
+    /// requests that were on their way.
+    private func abandonRequests() async {
+        for pause in [Duration.milliseconds(10), .milliseconds(100)] {
+            do { try await Task.sleep(for: pause) } catch { return }
+            replica.abandonRequests()
+        }
+    }
+
+    private func followInterruption() {
+        state.withLock { state in
+            state.task?.cancel()
+            if state.disconnect != nil { state.task = Task { await self.run() } }
+        }
+    }
+
+    private func run() async {
+        while !Task.isCancelled, let interruption = replica.interruption {
+            let now = ContinuousClock.now
+            let due = state.withLock { $0.plan.nextDismissal(in: interruption) }
+            guard due <= now else {
+                do { try await Task.sleep(until: min(due, now + Self.pauseMax)) } catch { return }
+                continue
+            }
+            state.withLock { $0.plan.noteDismissal(at: now) }
+            guard replica.status.members.count > 1 else { continue }
+            logger.log(
+                level: interruption.obstacle == .noLeader ? .info : .warning,
+                "this master asks its clients to reconnect to another one, because \(interruption.reason)")
+            disconnectClients()
+        }
+    }
+}

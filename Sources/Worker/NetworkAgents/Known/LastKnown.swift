@@ -1,0 +1,43 @@
+// The folder in which a worker keeps what it last knew of the cluster's network, one file for each watched collection.
+// With it, a worker that starts without a majority of masters still serves DNS, Services and the pod network.
+import API
+import Logging
+import Synchronization
+
+package final class LastKnown: Sendable {
+    static let saveInterval: Duration = .seconds(1)
+    /// The time until the next attempt after one that has failed.
+    static let retryInterval: Duration = .seconds(15)
+
+    package let logger: Logger
+    private let folder: String
+    private let collections = Mutex<[String: KnownCollection]>([:])
+    private let isFailing = Mutex(false)
+
+    package init(folder: String, logger: Logger) { (self.folder, self.logger) = (folder, logger) }
+
+    /// A worker watches each resource at most twice: all objects, and the one that concerns its own node.
+    func collection(_ resource: GroupVersionResource, _ options: ListOptions) -> KnownCollection {
+        let name = resource.resource + (options.fieldSelector.isEmpty ? "" : "-own")
+        return collections.withLock { all in
+            let collection = all[name] ?? KnownCollection(path: "\(folder)/\(name)")
+            all[name] = collection
+            return collection
+        }
+    }
+
+    /// Writes what has changed, and returns whether that has worked. Blocks.
+    @discardableResult package func save() -> Bool {
+        var failure: (any Error)?
+        for collection in collections.withLock({ Array($0.values) }) {
+            do { try collection.save() } catch { failure = error }
+        }
+        let hasFailed = failure != nil
+        let hadFailed = isFailing.withLock { isFailing in
+            defer { isFailing = hasFailed }
+            return isFailing
+        }
+        if let failure, !hadFailed { logger.error("cannot save the network's state for a restart: \(failure)") }
+        return !hasFailed
+    }
+}

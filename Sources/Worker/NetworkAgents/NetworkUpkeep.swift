@@ -1,0 +1,114 @@
+// Keeps a worker's network true while it runs: it tries the paths, compares the machine with what it should be, and
+// saves what the worker knows for its next start.
+import API
+import Logging
+import NIOCore
+import NetBalancer
+import Network
+import NodeSetup
+import NodeTrials
+import Proxy
+
+package struct NetworkUpkeep: Sendable {
+    package let configuration: WorkerConfiguration
+    package let tables: KeptTables
+    package let services: ServiceAgent
+    package let network: NetworkAgent
+    package let hostPorts: HostPortAgent
+    let balancer: Balancer
+    package let lastKnown: LastKnown
+    package let group: any EventLoopGroup
+    package let board: TrialBoard
+    package let logger: Logger
+
+    package init(
+        configuration: WorkerConfiguration, tables: KeptTables, services: ServiceAgent, network: NetworkAgent,
+        hostPorts: HostPortAgent, balancer: Balancer, lastKnown: LastKnown, group: any EventLoopGroup,
+        board: TrialBoard, logger: Logger
+    ) {
+        self.configuration = configuration
+        self.tables = tables
+        self.services = services
+        self.network = network
+        self.hostPorts = hostPorts
+        self.balancer = balancer
+        self.lastKnown = lastKnown
+        self.group = group
+        self.board = board
+        self.logger = logger
+    }
+
+    /// Loads the tables for the Services that the node answers itself and against address spoofing by pods, and takes
+    /// over those that depend on the running pods, which the kubelet knows only once a master answers.
+    package func begin(_ client: any ObjectClient) throws {
+        board.recordEvents(through: client)
+        try services.own.begin()
+        for family in configuration.network.families {
+            for name in [PolicyScript.table, HostPortScript.table] {
+                do { try tables.adopt(TableID(family, name)) } catch {
+                    logger.warning("cannot read the nftables table \(name), so it is not repaired yet: \(error)")
+                }
+            }
+        }
+        // Skip the anti-spoofing rules if another network plugin creates the pods' links.
+        guard configuration.overlay != .foreign else { return }
+        do { try tables.load(NodeTable.antiSpoofingScript(configuration.localServices), isOptional: true) } catch {
+            logger.warning("cannot load the anti-spoofing rules, so pods can use any source address: \(error)")
+        }
+    }
+
+    /// Runs until the task is cancelled.
+    package func run() async throws {
+        let trials = TrialAgent(
+            configuration: configuration, services: services, network: network, board: board, logger: logger)
+        let masters = MasterPaths(balancer: balancer, members: { members }, group: group, board: board)
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { try await trials.run() }
+            tasks.addTask { await masters.run() }
+            tasks.addTask { try await keepComparing() }
+            tasks.addTask { try await keepSaving() }
+            try await tasks.next()
+            tasks.cancelAll()
+        }
+    }
+
+    private var members: [Backend] {
+        let published = MasterList.saved(configuration.mastersFile)
+        return published.isEmpty ? configuration.masters : published
+    }
+
+    private func keepComparing() async throws {
+        try await Repeater.run {
+            SetupCheck(self)
+        } step: { check in
+            check.round()
+            return SetupCheck.interval
+        }
+    }
+
+    private func keepSaving() async throws {
+        try await Repeater.run {
+            lastKnown
+        } step: { known in
+            known.save() ? LastKnown.saveInterval : LastKnown.retryInterval
+        }
+        lastKnown.save()
+    }
+}
+
+extension WorkerConfiguration {
+    /// The folder of `LastKnown`.
+    package var knownFolder: String { "\(dataDirectory)/known" }
+
+    /// nil if another program enforces NetworkPolicies.
+    package func makePolicyAgent(
+        _ client: any ObjectClient, _ lastKnown: LastKnown, _ tables: KeptTables, _ logger: Logger
+    ) -> PolicyAgent? {
+        guard enforcesPolicies else { return nil }
+        // A table that has outlived the last worker knows more than the masters' rules: the pods' current addresses.
+        let recalling = RecallingClient(client, lastKnown) { !tables.has(PolicyScript.table) }
+        return PolicyAgent(
+            node: name, families: network.families, services: localServices, client: recalling, logger: logger,
+            isCurrent: { recalling.isCurrent }, load: { try tables.load($0) })
+    }
+}

@@ -1,0 +1,63 @@
+// Runs the trials that start in the trial pod: it asks the worker's parts what to try, and reports the outcomes.
+import API
+import Health
+import Logging
+import NetDNS
+import Network
+import NodeSetup
+import NodeTrials
+
+struct TrialAgent: Sendable {
+    /// The time between rounds while all is steady, and while an outcome may be about to change.
+    private static let (steadyInterval, waveringInterval): (Duration, Duration) = (.seconds(2), .seconds(1))
+    /// The masters need about so many seconds beyond a node's Lease to tell the workers that it is not Ready.
+    private static let deadNodeSeconds: Int64 = 4
+
+    let configuration: WorkerConfiguration
+    let services: ServiceAgent
+    let network: NetworkAgent
+    let board: TrialBoard
+    let logger: Logger
+
+    /// Runs until the task is cancelled.
+    func run() async throws {
+        guard let name = DNSName("kubernetes.default.svc.\(configuration.clusterDomain)") else {
+            throw WorkerError("the domain is too long for the names of Services: \(configuration.clusterDomain)")
+        }
+        try await Repeater.run {
+            PathTrials(
+                name: name, silentNodeRepeats: Int(configuration.leaseSeconds + Self.deadNodeSeconds),
+                answerWait: Self.waveringInterval, logger: logger)
+        } step: { trials in
+            for (trial, outcome) in trials.round(plan) { board.record(trial, outcome) }
+            board.setReachesNoPeer(trials.reachesNoPeer)
+            services.setTrialService(configuration.trialService, to: trials.pod?.addresses ?? [])
+            return trials.isWavering ? Self.waveringInterval : Self.steadyInterval
+        }
+    }
+
+    private var plan: TrialPlan {
+        var plan = TrialPlan(ranges: configuration.overlay == .foreign ? nil : network.wiredRanges)
+        plan.peers = network.trialPeers
+        if services.hasSynced { plan.nameServers = configuration.network.dnsAddresses }
+        if services.hasSynced, services.hasTrialService { plan.service = configuration.trialService }
+        return plan
+    }
+}
+
+extension WorkerConfiguration {
+    /// The trials that apply to this worker.
+    package var trials: Set<NodeTrial> {
+        var trials: Set<NodeTrial> = [.masters, .dns, .setup]
+        if hasTrialPod { trials.insert(.podNetwork) }
+        if trialService != nil { trials.insert(.service) }
+        if guardCommand != nil { trials.insert(.fencing) }
+        return trials
+    }
+
+    private var hasTrialPod: Bool { overlay != .foreign }
+
+    /// The address of the Service that leads to the trial pod, or nil if there is none. It is the first address of the
+    /// Service CIDR, just before that of `kubernetes`, which the masters never assign.
+    var trialService: IPAddress? { hasTrialPod && proxiesServices ? network.serviceAddresses.first?.previous : nil }
+}

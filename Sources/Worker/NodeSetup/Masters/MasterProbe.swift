@@ -1,0 +1,45 @@
+// The balancer's health check of a master. It sends a real request over a persistent connection, because a frozen
+// master still accepts connections. The check must never exceed its timeout.
+import API
+import NIOCore
+import NetBalancer
+import NetHTTP
+import NetPKI
+
+/// A master is healthy if `/livez` answers in time, and cut off if the response says that it does not serve.
+/// Requests are sent from the network namespace of the client's event loops.
+package struct MasterProbe: Sendable {
+    private let client: HTTPClient
+
+    package init(_ client: HTTPClient) { self.client = client }
+
+    /// Masters of earlier versions name no term.
+    package typealias Answer = (health: BackendHealth, term: UInt64?)
+
+    package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
+        await answer(backend, elsewhere: nil, within: timeout).health
+    }
+
+    package func answer(_ backend: Backend, elsewhere: UInt64?, within timeout: TimeAmount) async -> Answer {
+        let endpoint = HTTPEndpoint(host: backend.host, port: backend.port, isSecure: true)
+        do {
+            var request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: timeout)
+            if let elsewhere { request.headers.append((LeaderHeader.termName, "\(elsewhere)")) }
+            let response = try await client.send(request)
+            let term: UInt64? = response.header(LeaderHeader.termName).flatMap { UInt64($0) }
+            return (Self.health(status: response.status) { response.header($0) }, term)
+        } catch {
+            return (.failed, nil)
+        }
+    }
+
+    /// A master's health according to its response. `header` looks up a response header.
+    package static func health(status: Int, header: (String) -> String?) -> BackendHealth {
+        // Only 5xx counts as a failure. A healthy master answers with 4xx while its RBAC roles do not exist yet.
+        if status >= 500 { return .failed }
+        // Masters of earlier versions do not send this header, and count as connected.
+        if header(LeaderHeader.name) == LeaderHeader.none { return .cutOff }
+        // A master that has not joined its cluster yet answers with Retry-After.
+        return header("retry-after") == nil ? .healthy : .failed
+    }
+}

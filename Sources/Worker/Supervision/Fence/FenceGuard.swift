@@ -1,0 +1,154 @@
+// The guard, a process of its own so that it outlives a worker that crashes, hangs or restarts. It kills fenced pods
+// that have no permit, and feeds the kernel's watchdog only while none of them can still write. It has one thread, so
+// whatever blocks it resets the machine.
+import API
+import CLinux
+import CRI
+import Fencing
+import Glibc
+import Kubelet
+import Logging
+import NodeHost
+import NodeSetup
+import Pods
+import System
+
+package struct FenceGuard {
+    /// Stands for the device on machines that have no watchdog.
+    package static let noWatchdog: String = "none"
+
+    /// Says why the last guard could not arm the watchdog.
+    static let troubleFile: String = "\(FenceFolder().path)/trouble"
+
+    private let folder: FenceFolder = FenceFolder()
+    private let cgroups: Cgroups = Cgroups()
+    private let logger: Logger
+    private var watchdog: OpenFile?
+    /// The pods without a permit that can write no more.
+    private var quiet: Set<String> = []
+    private var lastTrouble: String?
+    private var fedAt: Int64 = Clock.sinceBoot()
+
+    package init(watchdog device: String, logger: Logger) throws {
+        self.logger = logger
+        do { watchdog = device == Self.noWatchdog ? nil : try Self.arm(device) } catch {
+            try Files.write("\(error)", to: Self.troubleFile)
+            throw error
+        }
+        // No failure may end the guard from here on, because the watchdog is armed.
+        unlink(Self.troubleFile)
+    }
+
+    private static func arm(_ device: String) throws -> OpenFile {
+        guard Files.status(device)?.hasFileType(S_IFCHR) == true else {
+            throw WorkerError("\(device) is no device; 'modprobe softdog' makes /dev/watchdog")
+        }
+        let descriptor: Int32 = open(device, O_WRONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw FileError("open", device) }
+        let file: OpenFile = OpenFile(descriptor, device)
+        let seconds: Int32 = tern_set_watchdog(descriptor, FenceTerms.watchdogSeconds)
+        guard (1...FenceTerms.watchdogSeconds).contains(seconds) else {
+            try Self.disarm(file)
+            throw WorkerError("\(device) is no watchdog with a timeout of \(FenceTerms.watchdogSeconds) s")
+        }
+        return file
+    }
+
+    /// Once `isEnding` says so, it stops all fenced pods, since nothing will guard them, and returns.
+    package mutating func run(isEnding: () -> Bool) throws {
+        let presence: OpenFile? = try folder.lock(.guarding, LOCK_EX)
+        defer { withExtendedLifetime(presence) {} }
+        while true {
+            let ends: Bool = isEnding()
+            // It stays taken until the end, so that no pod starts between the last look and the exit.
+            let gate: OpenFile? = ends ? try folder.lock(.starting, LOCK_EX | LOCK_NB) : nil
+            defer { withExtendedLifetime(gate) {} }
+            let trouble: String?
+            do { trouble = try enforce(ends ? FencePermit() : permit, holdsGate: gate != nil) } catch {
+                trouble = "\(error)"
+            }
+            if let trouble, trouble != lastTrouble { logger.warning("fencing: \(trouble)") }
+            lastTrouble = trouble
+            if trouble == nil {
+                if gate != nil { return try watchdog.map(Self.disarm) ?? () }
+                try watchdog?.append([0])
+                fedAt = Clock.sinceBoot()
+            }
+            usleep(100_000)
+        }
+    }
+
+    /// The letter asks the kernel to stop the watchdog when the device is closed.
+    private static func disarm(_ watchdog: OpenFile) throws { try watchdog.append([UInt8(ascii: "V")]) }
+
+    private var permit: FencePermit {
+        do { return FencePermit(text: try Files.text(folder.permit)) } catch { return FencePermit() }
+    }
+
+    /// Returns why a pod without a permit may still write; nil if none can.
+    private mutating func enforce(_ permit: FencePermit, holdsGate: Bool) throws -> String? {
+        for uid in try Files.list(folder.pods)
+        where try folder.mark(of: uid).isReleased && folder.volumes(of: uid).devices.isEmpty {
+            try Files.remove("\(folder.pods)/\(uid)")
+        }
+        let now: Int64 = Clock.sinceBoot()
+        let doomed: [String] = try Files.list(folder.pods).filter { !permit.allows($0, now: now) }
+        quiet.formIntersection(doomed)
+        if quiet.count < doomed.count { resetIfOverdue(now) }
+        let isStarting: Bool =
+            try !holdsGate && quiet.count < doomed.count && folder.lock(.starting, LOCK_EX | LOCK_NB) == nil
+        let living: [String] = try doomed.filter(kill)
+        quiet.subtract(living)
+        if !living.isEmpty { return "killing pods without a permit: \(living.joined(separator: " "))" }
+        if isStarting { return "the worker is still starting a pod" }
+        for uid in doomed where !quiet.contains(uid) {
+            if let trouble = try flush(uid) { return trouble }
+            quiet.insert(uid)
+            logger.notice("fencing: the pod \(uid) has stopped")
+        }
+        return nil
+    }
+
+    /// A watchdog that was paused with its virtual machine has not fired, and it is too late to write cached data.
+    private func resetIfOverdue(_ now: Int64) {
+        guard watchdog != nil, now - fedAt > Int64(FenceTerms.watchdogSeconds) * .second else { return }
+        // The kernel reboots without a sync.
+        do { try Files.set("/proc/sysrq-trigger", "b") } catch {
+            logger.error("fencing: cannot reset the machine: \(error)")
+        }
+    }
+
+    /// Returns whether the pod had processes.
+    private func kill(_ uid: String) throws -> Bool {
+        let groups: [String] = CgroupDriver.allCases.flatMap { driver in
+            [QualityOfService.guaranteed, .burstable, .bestEffort].map {
+                PodCgroupPaths(driver: driver).path(of: $0, uid: uid)
+            }
+        }
+        return try !groups.filter(cgroups.killAll).isEmpty
+    }
+
+    /// The kernel would write a dead pod's cached data when the network returns.
+    private func flush(_ uid: String) throws -> String? {
+        let volumes: FencedVolumes = try folder.volumes(of: uid)
+        let hasRawDisk: Bool = Files.exists("\(folder.kubeletDirectory)/pods/\(uid)/volumeDevices")
+        if let obstacle = volumes.obstacle ?? (hasRawDisk ? "has a raw disk" : nil) {
+            return "the pod \(uid) \(obstacle), which only a reset releases"
+        }
+        for path in volumes.remote {
+            // The owner may not pass the directories above.
+            let pinned: OpenFile = OpenFile(open(path, OpenFile.pathOnly | O_CLOEXEC), path)
+            defer { withExtendedLifetime(pinned) {} }
+            var descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+            // With `root_squash` only the owner may open a database's directory.
+            if descriptor < 0, errno == EACCES, let owner = Files.status(path)?.user, seteuid(owner) == 0 {
+                descriptor = openat(pinned.descriptor, ".", O_RDONLY | O_CLOEXEC)
+                guard seteuid(0) == 0 else { throw FileError("become root after", path) }
+            }
+            guard descriptor >= 0 else { throw FileError("open", path) }
+            defer { close(descriptor) }
+            guard tern_sync_file_system(descriptor) == 0 else { throw FileError("sync", path) }
+        }
+        return nil
+    }
+}
