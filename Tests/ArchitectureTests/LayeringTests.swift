@@ -1,4 +1,5 @@
-// Reads the tree as text: the module graph of Package.swift, imports, sizes. Nothing is built for it.
+// Reads the tree as text: rules for imports, sizes. Nothing is built for it. Package.swift has the module graph, and
+// the compiler checks the imports against it.
 import Foundation
 import Testing
 
@@ -28,106 +29,45 @@ func imports(_ text: String) -> Set<String> {
 }
 
 @Suite struct LayeringTests {
-    /// The modules of the project that each module may import; a row imports only modules of lower rows.
-    static let allowed: [(folder: String, modules: Set<String>)] = [
-        ("Sources/System", ["CLinux"]),
-        ("Sources/Raft", []),
-        ("Sources/API/API", ["CSchema", "Protobuf", "System"]),
-        ("Sources/API/CEL", ["API", "System"]),
-        ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
-        ("Sources/Shared/Fencing", ["API", "System"]),
-        ("Sources/Shared/Health", ["API", "Fencing", "System"]),
-        ("Sources/Shared/ProcessLog", ["API", "NetHTTP"]),
-        ("Sources/API/PodStreams", ["API", "NetHTTP"]),
-        ("Sources/Net/NetPKI", ["System", "CChain"]),
-        ("Sources/Net/NetDNS", []),
-        ("Sources/Net/Protobuf", []),
-        ("Sources/Net/NetPlaces", []),
-        ("Sources/Net/NetBalancer", ["NetPlaces"]),
-        ("Sources/Net/NetHTTP2", []),
-        ("Sources/Net/NetGRPC", ["NetHTTP2", "Protobuf", "NetPKI", "NetPlaces"]),
-        ("Sources/Net/NetHTTP", ["NetHTTP2", "NetPKI", "NetPlaces", "CDeflate", "System"]),
-        ("Sources/Net/Tracing", ["NetHTTP", "NetPKI", "Protobuf"]),
-        ("Sources/KVStore/KVCore", ["Raft"]),
-        ("Sources/KVStore/KVDisk", ["KVCore", "Raft", "CSQLite"]),
-        ("Sources/KVStore/KVReplica", ["KVCore", "KVDisk", "Raft", "NetPKI", "NetPlaces", "System"]),
-        (
-            "Sources/KVStore/KVEtcd",
-            ["KVReplica", "System", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf"]
-        ),
-        ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
-        ("Sources/Master/Scheduler", ["API", "CEL"]),
-        ("Sources/Master/WhatIf", ["API", "Fencing", "Scheduler", "System"]),
-        ("Sources/Master/Controllers", ["API", "Fencing", "System"]),
-        ("Sources/Master/Operations", ["API", "Fencing", "Health", "System"]),
-        (
-            "Sources/Master/Objects",
-            ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
-        ),
-        ("Sources/Master/Adoption", ["API", "KVCore", "KVEtcd", "NetPKI", "Objects", "Operations"]),
-        ("Sources/Master/Recovery", ["API", "Fencing", "KVCore", "Objects", "Operations", "System"]),
-        ("Sources/Master/Kinds", ["Objects", "System", "API", "CEL", "KVCore", "NetPKI"]),
-        ("Sources/Master/Access", ["Kinds", "System", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
-        (
-            "Sources/Master/Admission",
-            ["Access", "Kinds", "Objects", "API", "CEL", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI"]
-        ),
-        (
-            "Sources/Master/APIServer",
-            [
-                "Admission", "Access", "Kinds", "Objects", "API", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI",
-                "CDescriptions", "PodStreams", "Tracing", "System"
-            ]
-        ),
-        ("Sources/Worker/Proxy", ["API", "CLinux", "Network"]),
-        ("Sources/Worker/Network", ["API", "CLinux", "System"]),
-        ("Sources/Worker/DNSServer", ["API", "NetDNS", "NetPlaces"]),
-        ("Sources/Worker/CRI", ["API", "NetGRPC", "Protobuf"]),
-        ("Sources/Worker/Pods", ["CRI", "API", "System"]),
-        (
-            "Sources/Worker/NodeHost",
-            ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux"]
-        ),
-        (
-            "Sources/Worker/PodStorage",
-            ["NodeHost", "Pods", "CRI", "API", "NetGRPC", "NetPKI", "Protobuf", "System", "CLinux"]
-        ),
-        (
-            "Sources/Worker/Kubelet",
-            [
-                "PodStorage", "NodeHost", "Pods", "CRI", "API", "Fencing", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
-                "Health", "PodStreams", "Protobuf", "Tracing", "System"
-            ]
-        ),
-        ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
-        (
-            "chaos/TestCluster",
-            ["API", "APIClient", "ChaosCore", "LocalHosts", "NetBalancer", "NetHTTP", "NetPKI", "System", "Worker"]
-        ),
-        ("chaos/LocalHosts", ["API", "CLinux", "Operations", "System", "Worker"]),
-        ("chaos/ChaosCore", []),
-        ("chaos/Envtest", ["API", "NetHTTP", "System"]),
-        ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP", "NetPKI", "System"])
-    ]
-    static let ours: Set<String> = [
-        "Raft", "API", "APIClient", "CEL", "NetPKI", "NetDNS", "NetBalancer", "NetGRPC", "NetHTTP", "Protobuf",
-        "KVCore", "KVDisk", "KVReplica", "KVEtcd", "KVGateway", "Objects", "Kinds", "Access", "Admission", "Scheduler",
-        "Recovery", "Controllers", "APIServer", "Master", "Proxy", "NetHTTP2",
-        "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
-        "CLinux", "Envtest",
-        "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
-        "LocalHosts", "Health", "WhatIf", "TestCluster"
-    ]
+    /// The modules in a folder, which have the names of its subfolders.
+    private func modules(in folder: String) throws -> Set<String> {
+        let paths = try swiftFiles([folder]).map { $0.path.dropFirst(folder.count).split(separator: "/") }
+        return Set(paths.filter { $0.count > 1 }.map { String($0[0]) })
+    }
 
-    @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {
-        let (folder, modules) = Self.allowed[row]
-        for (path, text) in try swiftFiles([folder]) {
-            let wrong = imports(text).intersection(Self.ours).subtracting(modules).subtracting([
-                String(folder.split(separator: "/").last ?? "")
-            ])
-            #expect(wrong.isEmpty, "\(path) imports \(wrong.sorted())")
+    private func expectNoImport(of modules: Set<String>, in folders: [String]) throws {
+        #expect(!modules.isEmpty)
+        for folder in folders {
+            let files = try swiftFiles([folder])
+            #expect(!files.isEmpty, "\(folder) has no Swift files")
+            for (path, text) in files {
+                let wrong = imports(text).intersection(modules)
+                #expect(wrong.isEmpty, "\(path) imports \(wrong.sorted())")
+            }
         }
+    }
+
+    private static let foundations = ["System", "Raft", "Net", "API", "KVStore", "Shared"].map { "Sources/\($0)" }
+
+    @Test func `only the master's modules import the master's, and likewise for the worker`() throws {
+        try expectNoImport(of: modules(in: "Sources/Master"), in: Self.foundations + ["Sources/Worker"])
+        try expectNoImport(of: modules(in: "Sources/Worker"), in: Self.foundations + ["Sources/Master"])
+    }
+
+    @Test func `the cluster's modules import neither test tools nor the parser of flags`() throws {
+        try expectNoImport(
+            of: modules(in: "chaos").union(["ArgumentParser"]),
+            in: Self.foundations + ["Sources/Master", "Sources/Worker"])
+    }
+
+    @Test func `the test tools import neither a whole master nor a whole worker`() throws {
+        try expectNoImport(of: ["Master", "Worker"], in: ["chaos", "bench", "Tests/TestDisk"])
+    }
+
+    @Test func `the API and the control loops know neither the store nor the API server`() throws {
+        try expectNoImport(
+            of: modules(in: "Sources/KVStore").union(["Raft", "Objects", "Kinds", "Access", "Admission", "APIServer"]),
+            in: ["Sources/API", "Sources/Shared", "Sources/Master/Scheduler", "Sources/Master/Controllers"])
     }
 
     @Test func `pure cores import neither sockets nor Foundation`() throws {
