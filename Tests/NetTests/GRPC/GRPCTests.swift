@@ -315,19 +315,38 @@ struct GRPCTests {
             ])
     }
 
-    @Test func `hostile protobuf bytes are refused without a trap`() {
-        var random = SystemRandomNumberGenerator()
+    /// The numbers of a message's fields; nil if the reader refuses it.
+    private func fieldNumbers(_ bytes: [UInt8]) -> [UInt32]? {
+        var reader = ProtobufReader(bytes)
+        var numbers: [UInt32] = []
+        do throws(ProtobufError) {
+            while try reader.next() {
+                if reader.wireType == .bytes { _ = try reader.stringPair() } else { _ = try reader.int() }
+                numbers.append(reader.field)
+            }
+        } catch { return nil }
+        return numbers
+    }
+
+    @Test func `random protobuf bytes are refused, or read exactly to their end`() {
+        let seed = UInt64(ProcessInfo.processInfo.environment["SEED"] ?? "") ?? 1
+        var state = seed
+        func random(_ bound: Int) -> Int {
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            return Int(state >> 33) % bound
+        }
+        var (refused, accepted) = (0, 0)
         for _ in 0..<20_000 {
-            let bytes = (0..<Int.random(in: 0...24)).map { _ in UInt8.random(in: .min ... .max, using: &random) }
-            var reader = ProtobufReader(bytes)
-            do throws(ProtobufError) {
-                while try reader.next() {
-                    if reader.wireType == .bytes { _ = try reader.stringPair() } else { _ = try reader.int() }
-                }
-            } catch {
+            let bytes: [UInt8] = (0...random(24)).map { _ in UInt8(random(256)) }
+            guard let numbers = fieldNumbers(bytes) else {
+                refused += 1
                 continue
             }
+            accepted += 1
+            #expect(fieldNumbers(bytes + bytes) == numbers + numbers, "\(bytes); SEED=\(seed)")
+            #expect(fieldNumbers(Array(bytes.dropLast())) == nil, "\(bytes); SEED=\(seed)")
         }
+        #expect(refused > 0 && accepted > 0, "SEED=\(seed)")
     }
 
     @Test(.enabled(if: CRIProbe.socket != nil, "needs root and a containerd in TERN_TEST_RUNTIME"))
