@@ -107,6 +107,24 @@ struct ForeignNetworkTests {
         }
     }
 
+    @Test(arguments: ["", "/ptp", "/host-local", "/loopback"])
+    func `the version of the plugins differs until a removed one is linked again`(removed: String) throws {
+        try inFolder { root in
+            try Files.makeDirectory("\(root)/lib")
+            for name in ["ptp", "host-local", "loopback"] {
+                try Files.write(name, to: "\(root)/lib/\(name)", mode: 0o755)
+            }
+            let plugins = CNIPlugins(folder: "\(root)/bin", sources: ["\(root)/lib"])
+            _ = plugins.linkIntoOneDirectory(logger)
+            let complete = plugins.version
+            let path = "\(root)/bin\(removed)"
+            if removed.isEmpty { try Files.removeTree(path) } else { try Files.remove(path) }
+            #expect(plugins.version != complete)
+            #expect(plugins.linkIntoOneDirectory(logger) == "\(root)/bin")
+            #expect(plugins.version == complete)
+        }
+    }
+
     @Test func `without a place for all plugins the distribution's are used`() throws {
         try inFolder { root in
             try Files.makeDirectory("\(root)/lib")

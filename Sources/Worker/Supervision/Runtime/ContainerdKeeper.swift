@@ -43,6 +43,8 @@ package actor ContainerdKeeper {
     private var refusedProgram: FileIdentity?
     /// The distribution's CNI plugins when they were last copied; nil before the first look.
     private var pluginsVersion: [FileIdentity?]?
+    /// The earliest time at which a failed copy of the plugins is tried again.
+    private var copyPluginsAt: Duration = .zero
     /// Why the next start is a repair; nil for the first start after a boot.
     private var startReason: String?
     /// Whether a start has not led to an answer yet.
@@ -150,9 +152,11 @@ package actor ContainerdKeeper {
 
     /// An old containerd would start the new package's shims, which it may not understand, and keep its own flaws.
     private func followUpgrades() async {
-        let plugins = CNIPlugins()
-        if let known = exchange(&pluginsVersion, with: plugins.version), known != pluginsVersion {
-            _ = plugins.linkIntoOneDirectory(logger)
+        let version: [FileIdentity?] = CNIPlugins().version
+        if pluginsVersion == nil { pluginsVersion = version }
+        if version != pluginsVersion, now >= copyPluginsAt {
+            let isCopied: Bool = CNIPlugins().linkIntoOneDirectory(logger) == CNIPlugins.folder
+            if isCopied { pluginsVersion = version } else { copyPluginsAt = now + .seconds(60) }
         }
         if child == nil, adopted == nil { adopted = containerd.processes().first }
         let running = FileIdentity(of: (child ?? adopted).map { "/proc/\($0)/exe" })
