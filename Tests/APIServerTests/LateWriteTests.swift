@@ -95,6 +95,50 @@ import Testing
         await second.stop()
     }
 
+    /// A master that has just stood still while the ConfigMap `a` changed to `later`. The ConfigMap `b` is older.
+    private func masterAfterStall(_ base: TestServer) async throws -> SecondMaster {
+        let store = MeddledStore(base.replica)
+        for name in ["a", "b"] {
+            _ = try await base.client.create(.configMaps, namespace: "default", configMap(name, "first"))
+        }
+        try await store.stall {
+            _ = try await base.client.patch(
+                .configMaps, namespace: "default", name: "a", subresource: nil, type: .merge, ["data": ["k": "later"]])
+        }
+        return try await SecondMaster(base, store)
+    }
+
+    private func configMap(_ name: String, _ value: String) -> JSON {
+        ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": .string(name)], "data": ["k": .string(value)]]
+    }
+
+    @Test(arguments: [("PATCH", "/a"), ("PUT", "/a"), ("DELETE", "/a"), ("DELETE", "")])
+    func `a write that is read right after a stall does not overwrite a change made during it`(
+        method: String, name: String
+    ) async throws {
+        let base = try await TestServer()
+        let second = try await masterAfterStall(base)
+        let body: JSON? = method == "DELETE" ? nil : configMap("a", "late")
+        let answer = try second.ask(method, "/api/v1/namespaces/default/configmaps" + name, body)
+        #expect(answer.status == 504 && answer.body.contains("retryAfterSeconds"))
+        #expect(try second.ask("GET", "/api/v1/namespaces/default/configmaps/a").body.contains("later"))
+        await second.stop()
+    }
+
+    @Test func `a write succeeds right after a stall if it cannot be a stale one`() async throws {
+        let base = try await TestServer()
+        let second = try await masterAfterStall(base)
+        let path = "/api/v1/namespaces/default/configmaps"
+        #expect(try second.ask("PATCH", path + "/b", ["data": ["k": "unchanged before"]]).status == 200)
+        #expect(try second.ask("POST", path, configMap("c", "new")).status == 201)
+        var seen = try await base.client.get(.configMaps, namespace: "default", name: "a")
+        seen["data", "k"] = "with the present version"
+        #expect(try second.ask("PUT", path + "/a", seen).status == 200)
+        _ = try await second.api.client().patch(
+            .configMaps, namespace: "default", name: "a", subresource: nil, type: .merge, ["data": ["k": "in process"]])
+        await second.stop()
+    }
+
     @Test func `a lagging master stores a write that would change nothing in its old state`() async throws {
         let base = try await TestServer()
         let store = MeddledStore(base.replica)

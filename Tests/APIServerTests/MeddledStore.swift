@@ -12,6 +12,7 @@ final class MeddledStore: ReplicatedStore {
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
     private let oldView = Mutex<KVView?>(nil)
     private let lapseCount = Atomic<UInt64>(0)
+    private let stalledAt = Mutex<Revision?>(nil)
     private let beforeRead = Mutex<(@Sendable () async -> Void)?>(nil)
 
     init(_ replica: Replica) { self.replica = replica }
@@ -22,6 +23,14 @@ final class MeddledStore: ReplicatedStore {
 
     /// As when the master was out of contact for so long that a balancer may have given it up.
     func lapse() { lapseCount.add(1, ordering: .relaxed) }
+
+    /// As when the master stands still during `others`, and has not read its sockets since.
+    func stall(during others: () async throws -> Void) async rethrows {
+        let revision = replica.view().revision
+        try await others()
+        lapse()
+        stalledAt.withLock { $0 = revision }
+    }
 
     /// Shows the present state until the next ReadIndex.
     func lag() { oldView.withLock { $0 = replica.view() } }
@@ -82,6 +91,7 @@ final class MeddledStore: ReplicatedStore {
     }
     var interruption: Interruption? { replica.interruption }
     var lapses: UInt64 { lapseCount.load(ordering: .relaxed) }
+    var revisionBeforeStall: Revision? { stalledAt.withLock { $0 } }
     var isBehind: Bool { replica.isBehind }
     var isQuarantined: Bool { replica.isQuarantined }
     var refusesGrowth: Bool { replica.refusesGrowth }

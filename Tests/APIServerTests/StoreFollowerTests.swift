@@ -69,6 +69,7 @@ private final class ScriptedStore: ReplicatedStore {
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID { throw .noLeader }
     var interruption: Interruption? { nil }
     var lapses: UInt64 { 0 }
+    var revisionBeforeStall: Revision? { nil }
     var isBehind: Bool { false }
     var isQuarantined: Bool { false }
     var refusesGrowth: Bool { false }

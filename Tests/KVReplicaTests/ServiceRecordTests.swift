@@ -8,6 +8,7 @@ import Testing
 private struct Timeline {
     var now: ContinuousClock.Instant = .now
     var record: ServiceRecord
+    var revision = Revision(1)
     private var lapsesBefore: UInt64 = 0
 
     /// A member that has served in term 1 for a second.
@@ -23,7 +24,7 @@ private struct Timeline {
     mutating func pass(_ milliseconds: Int, _ obstacle: ReadObstacle?, term: UInt64 = 1) {
         for _ in 0..<(milliseconds / 10) {
             now += .milliseconds(10)
-            record.observe(obstacle, term: Term(term), now: now)
+            record.observe(obstacle, term: Term(term), revision: revision, now: now)
         }
     }
 }
@@ -73,8 +74,43 @@ private struct Timeline {
         var line = Timeline()
         line.now += .milliseconds(milliseconds)
         line.pass(20, nil)
+        line.revision = Revision(2)
         line.pass(10, nil, term: UInt64(term))
         #expect(line.hasLapsed == hasLapsed)
+        #expect(line.record.revisionBeforeStall == (hasLapsed ? Revision(1) : nil))
+    }
+
+    @Test func `a member keeps the revision before each stall until it has run for a second`() {
+        var line = Timeline()
+        for revision in [Revision(2), Revision(3)] {
+            line.now += .seconds(5)
+            line.pass(10, nil)
+            line.revision = revision
+            line.pass(600, nil)
+            #expect(line.record.revisionBeforeStall == Revision(revision.rawValue - 1))
+        }
+        line.pass(400, nil)
+        #expect(line.record.revisionBeforeStall == nil)
+    }
+
+    @Test func `a second stall does not shorten the time for the requests of the first`() {
+        var line = Timeline()
+        for revision in [Revision(2), Revision(3)] {
+            line.now += .seconds(5)
+            line.pass(100, nil)
+            line.revision = revision
+        }
+        #expect(line.record.revisionBeforeStall == Revision(1))
+    }
+
+    @Test func `an election or a slow start leaves no request unread`() {
+        var line = Timeline()
+        line.pass(500, .noLeader)
+        line.pass(10, nil, term: 2)
+        #expect(line.hasLapsed && line.record.revisionBeforeStall == nil)
+        line.record = ServiceRecord(limits: ReplicaLimits(), settings: RaftSettings(), now: line.now - .seconds(5))
+        line.pass(10, nil)
+        #expect(line.record.revisionBeforeStall == nil)
     }
 
     @Test func `a member that loses the others reports an interruption and a lapse, and serves when they return`()

@@ -296,6 +296,11 @@ package final class Replica: Sendable {
     /// See `ServiceRecord.lapses`. A single member has none, because its clients can go nowhere else.
     package var lapses: UInt64 { loop.status.withLock { $0.members.count > 1 ? $0.service.lapses : 0 } }
 
+    /// See `ServiceRecord.revisionBeforeStall`. It is nil for a single member, which has no lapses.
+    package var revisionBeforeStall: Revision? {
+        loop.status.withLock { $0.members.count > 1 ? $0.service.revisionBeforeStall : nil }
+    }
+
     /// The observer is called on the replica's thread when an interruption begins, and at once during one.
     package func onInterruption(_ observe: @escaping @Sendable () -> Void) {
         loop.post(

@@ -27,7 +27,7 @@ extension ReplicaLoop {
     /// Also runs before a round's outputs, so that a request which they release finds the lapse that has held it.
     func publishService(_ core: inout ReplicaCore) {
         let obstacle = core.judgeReads(), term = core.raft.term
-        let hasBegun = status.withLock { $0.service.observe(obstacle, term: term, now: .now) }
+        let hasBegun = status.withLock { $0.service.observe(obstacle, term: term, revision: $0.revision, now: .now) }
         if hasBegun { for observe in interruptionObservers { observe() } }
     }
 

@@ -31,6 +31,16 @@ package struct ServiceRecord: Sendable {
     /// The second limit is lower here, because a follower notices a silence up to 300 ms late.
     private static let silenceInElectionMax: Duration = .milliseconds(100)
     private static let silenceMax: Duration = .milliseconds(400)
+    /// How long the process may run after a stall before it has read the requests that waited in its sockets.
+    private static let backlogTime: Duration = .seconds(1)
+
+    /// A time in which this process stood still.
+    private struct Stall {
+        let revisionBefore: Revision
+        /// The rest of `backlogTime`. A further stall does not use it up.
+        var timeLeft: Duration = ServiceRecord.backlogTime
+        var isLapse = false
+    }
 
     private let patience: Duration
     private let heartbeat: Duration
@@ -45,6 +55,12 @@ package struct ServiceRecord: Sendable {
     private var silentSince: ContinuousClock.Instant?
     /// The last time at which a silence had lasted for `silenceInElectionMax`.
     private var lastSilence: ContinuousClock.Instant?
+    /// The stalls whose requests may still be unread, the oldest first.
+    private var stalls: [Stall] = []
+
+    /// The revision before the oldest lapse in which a request that is read now may have waited in a socket; nil if
+    /// there is no such lapse.
+    package var revisionBeforeStall: Revision? { stalls.first(where: \.isLapse)?.revisionBefore }
 
     /// A member starts without a leader.
     package init(limits: ReplicaLimits, settings: RaftSettings, now: ContinuousClock.Instant) {
@@ -54,9 +70,13 @@ package struct ServiceRecord: Sendable {
         (interruption, observedAt) = (Interruption(.noLeader, since: now, patience: patience), now)
     }
 
-    /// Call this in every round of the replica's loop. Returns whether an interruption has begun.
+    /// Call this in every round of the replica's loop, with the revision that was published last. Returns whether an
+    /// interruption has begun.
     @discardableResult
-    package mutating func observe(_ obstacle: ReadObstacle?, term: Term, now: ContinuousClock.Instant) -> Bool {
+    package mutating func observe(
+        _ obstacle: ReadObstacle?, term: Term, revision: Revision, now: ContinuousClock.Instant
+    ) -> Bool {
+        recordStall(after: revision, now: now)
         countLapse(obstacle, term: term, now: now)
         observedAt = now
         guard let obstacle else {
@@ -72,6 +92,17 @@ package struct ServiceRecord: Sendable {
         return hasBegun
     }
 
+    /// Forgets old stalls, and adds one if this round is late. A member that has never served has no clients yet.
+    private mutating func recordStall(after revision: Revision, now: ContinuousClock.Instant) {
+        let gap = now - observedAt
+        if !stalls.isEmpty {
+            for i in stalls.indices { stalls[i].timeLeft -= min(gap, heartbeat) }
+            stalls.removeAll { $0.timeLeft <= .zero }
+        }
+        guard gap - heartbeat >= Self.silenceInElectionMax, servedTerm != .zero else { return }
+        stalls.append(Stall(revisionBefore: revision))
+    }
+
     /// A silence is a time without a majority, or one in which this process stood still.
     private mutating func countLapse(_ obstacle: ReadObstacle?, term: Term, now: ContinuousClock.Instant) {
         let isSilent = obstacle == .noLeader || obstacle == .doubt || obstacle == .noAnswer
@@ -81,6 +112,8 @@ package struct ServiceRecord: Sendable {
         if !isSilent { silentSince = nil }
         if silence >= Self.silenceInElectionMax { lastSilence = now }
         guard let lastSilence, now - lastSilence <= Self.silenceMax else { return }
-        if silence >= Self.silenceMax || term != servedTerm { lapses += 1 }
+        guard silence >= Self.silenceMax || term != servedTerm else { return }
+        lapses += 1
+        for i in stalls.indices { stalls[i].isLapse = true }
     }
 }

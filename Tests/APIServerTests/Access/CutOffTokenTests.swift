@@ -16,6 +16,7 @@ struct CutOffStore: ReplicatedStore {
     /// Runs before each refusal.
     var beforeRefusal: @Sendable () -> Void = {}
     var lapses: UInt64 { 0 }
+    var revisionBeforeStall: Revision? { nil }
     var isBehind: Bool { false }
     var refusesGrowth: Bool { false }
 

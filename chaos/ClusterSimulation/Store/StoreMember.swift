@@ -208,6 +208,7 @@ final class StoreMember: ReplicatedStore, @unchecked Sendable {
 
     var interruption: Interruption? { hasLeader ? nil : Interruption(.noLeader, since: .now, patience: .zero) }
     var lapses: UInt64 { 0 }
+    var revisionBeforeStall: Revision? { nil }
     var isBehind: Bool { false }
     var isQuarantined: Bool { false }
     var refusesGrowth: Bool { false }

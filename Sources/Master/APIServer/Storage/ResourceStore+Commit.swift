@@ -43,8 +43,10 @@ extension ResourceStore {
             let finalPlan = try await inStorageVersion(planned, view)
             recordAuditAnnotations(finalPlan)
             guard var txn = finalPlan.txn else { return finalPlan.outcome }
-            if let since = attempts.hold.since, await isOvertaken(call, since: since, view) {
-                throw Status.timeout("the request was held up and others wrote meanwhile; nothing was written")
+            if let since = attempts.hold.since, !planned.isConditional, await isOvertaken(call, since: since, view) {
+                // A client that reads this answer has not given the write up, so it may send it again.
+                throw Status.timeout(
+                    "the request was held up and others wrote meanwhile; nothing was written", retryAfterSeconds: 1)
             }
             txn.isPartOfDeletion = finalPlan.isPartOfDeletion(in: view)
             attempts.turn.charged = finalPlan.charge.map { QuotaLedger.keys(of: $0, view) } ?? []

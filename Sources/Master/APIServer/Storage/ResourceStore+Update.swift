@@ -21,7 +21,12 @@ extension ResourceStore {
                 return try planUpsert(call, transform, view)
             }
             let requested = try transform(old)
-            return try planUpdate(call.adding(requested.warnings), old: old, kv: kv, requested.object, view)
+            var plan = try planUpdate(call.adding(requested.warnings), old: old, kv: kv, requested.object, view)
+            // A patch or a subresource may take its resourceVersion from the stored object.
+            plan.isConditional =
+                call.attributes.verb == "update" && call.subresource.isEmpty
+                && requested.object.resourceVersion == old.resourceVersion
+            return plan
         }
     }
 

@@ -166,6 +166,8 @@ struct WritePlan: Sendable {
     var annotations: [(key: String, value: String)] = []
     /// The new object, when it has to be converted before the transaction is proposed.
     var unconverted: UnconvertedObject?
+    /// Whether the client has named the object's present resourceVersion, so that it overwrites no unseen change.
+    var isConditional = false
 
     /// The most that one step of a deletion adds to a stored object: a timestamp, conditions, their owners.
     private static let deletionBytesMax: Int = 4096

@@ -12,10 +12,12 @@ struct WriteHold: Sendable {
     private(set) var since: Revision?
     private var lastStep: (time: ContinuousClock.Instant, revision: Revision, lapses: UInt64)
 
-    /// The first step is the wait for the confirmation.
+    /// The first step is the wait for the confirmation. A write that is read right after a stall is held already,
+    /// because it may have waited in its socket.
     init(_ state: ConfirmedState, window: Duration, isInProcess: Bool, now: ContinuousClock.Instant) {
         (self.window, self.isInProcess) = (window, isInProcess)
         lastStep = (now - state.wait, state.revisionBefore, state.lapsesBefore)
+        since = isInProcess ? nil : state.revisionBeforeStall
     }
 
     /// Ends a step, with a new look at the state. `lapses` is the store's count, read after that look.

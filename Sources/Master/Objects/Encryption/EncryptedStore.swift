@@ -100,6 +100,7 @@ package final class EncryptedStore: ReplicatedStore {
 
     package var interruption: Interruption? { store.interruption }
     package var lapses: UInt64 { store.lapses }
+    package var revisionBeforeStall: Revision? { store.revisionBeforeStall }
     package var isBehind: Bool { store.isBehind }
     package var isQuarantined: Bool { store.isQuarantined }
     package var refusesGrowth: Bool { store.refusesGrowth }

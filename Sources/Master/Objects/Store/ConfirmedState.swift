@@ -14,6 +14,8 @@ package struct ConfirmedState: Sendable {
     package let revision: Revision
     /// The store's `lapses` before the ReadIndex.
     package let lapsesBefore: UInt64
+    /// The revision before a stall in which the request may have waited unread; nil if there was none.
+    package let revisionBeforeStall: Revision?
     /// How long the ReadIndex took.
     package let wait: Duration
 
@@ -41,6 +43,7 @@ package final class StateConfirmer: Sendable {
         let askedAt: ContinuousClock.Instant
         let revisionBefore: Revision
         let lapsesBefore: UInt64
+        let revisionBeforeStall: Revision?
         var waiters: [Waiter] = []
     }
 
@@ -66,9 +69,14 @@ package final class StateConfirmer: Sendable {
 
     /// Calls `done` once, on any thread. It must be quick.
     package func confirm(_ done: @escaping Completion) {
-        let (now, lapses, revision) = (ContinuousClock.now, store.lapses, store.view().revision)
+        // The order matters right after a stall. If `lapses` does not count it yet, `revision` is from before it.
+        // Otherwise `revisionBeforeStall` is.
+        let (now, revision, lapses) = (ContinuousClock.now, store.view().revision, store.lapses)
+        let first = Round(
+            askedAt: now, revisionBefore: revision, lapsesBefore: lapses,
+            revisionBeforeStall: store.revisionBeforeStall)
         let round = state.withLock { state -> Round? in
-            if state.next == nil { state.next = Round(askedAt: now, revisionBefore: revision, lapsesBefore: lapses) }
+            if state.next == nil { state.next = first }
             state.next?.waiters.append(Waiter(done: done))
             if let since = state.runningSince, now - since < Self.gatheringTime { return nil }
             return state.beginNext(at: now)
@@ -100,7 +108,8 @@ package final class StateConfirmer: Sendable {
             }
             let confirmed = ConfirmedState(
                 store: store, revisionBefore: round.revisionBefore, revision: revision,
-                lapsesBefore: round.lapsesBefore, wait: now - round.askedAt)
+                lapsesBefore: round.lapsesBefore, revisionBeforeStall: round.revisionBeforeStall,
+                wait: now - round.askedAt)
             let result = outcome.map { confirmed }.mapError { StoreRefusal.status($0) }
             for waiter in waiters { waiter.done(result) }
             if let next { run(next) }

@@ -27,6 +27,8 @@ package protocol ReplicatedStore: Sendable {
     var interruption: Interruption? { get }
     /// Grows whenever a balancer may have taken this peer's clients away without telling it.
     var lapses: UInt64 { get }
+    /// The revision before a lapse in which this peer stood still, while requests from that time may be unread.
+    var revisionBeforeStall: Revision? { get }
     /// Whether this peer lags too far behind to answer from memory.
     var isBehind: Bool { get }
     /// Whether this peer's state is missing or wrong: no read may use it before the peer has received a new one.
