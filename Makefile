@@ -108,7 +108,7 @@ test-tutorial: ## run the commands of the tutorial, and compare their output wit
 	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PATH" \
 		python3 -B Tests/Tutorial --program $(programs)/tern $(OPTIONS)
 
-pictures: ## make the manual's pictures again; needs root and chromium: WHAT="architecture fencing drill dashboard"
+pictures: ## make the manual's pictures again; needs root and chromium: WHAT="architecture modules fencing drill dashboard"
 	$(call daily,--product tern)
 	@sh scripts/packages.sh build
 	@python3 -B scripts/pictures --program $(programs)/tern $(WHAT)

@@ -17,7 +17,8 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos", "Drill",
     "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
-    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents"
+    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "Program", "Machine",
+    "DevCluster", "Admin", "Services", "Commands"
 ]
 
 /// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
@@ -166,6 +167,7 @@ let package = Package(
         // Shared
         module("Sources/Shared/Fencing", uses: "API System Logging"),
         module("Sources/Shared/Health", uses: "API Fencing System"),
+        module("Sources/Shared/Polling"),
         module("Sources/Shared/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         // Net
         module(
@@ -182,7 +184,7 @@ let package = Package(
         module("Sources/Net/Protobuf"),
         module("Sources/Net/Tracing", uses: "NetHTTP NetPKI Protobuf Logging NIOCore"),
         module("Sources/Net/NetBalancer", uses: "NetPlaces Logging NIOCore NIOPosix"),
-        module("Sources/Net/NetPlaces", uses: "NIOCore"),
+        module("Sources/Net/NetPlaces", uses: "NIOCore NIOPosix"),
         module("Sources/Net/NetPKI", uses: "CChain System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
         // KVStore
         module("Sources/KVStore/KVCore", uses: "Raft"),
@@ -310,26 +312,54 @@ let package = Package(
                 API APIClient CRI DNSServer Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeHost NodeSetup
                 NodeTrials Pods ProcessLog Proxy Supervision System Tracing Logging NIOCore
                 """),
-        // The executable
-        program(
-            "Sources/tern",
+        // The program
+        module("Sources/tern/Program", uses: "API CBuild CLinux Polling System Logging"),
+        module(
+            "Sources/tern/Machine",
             uses: """
-                API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
-                Envtest Fencing Health Identity KVCore KVEtcd KVGateway KVReplica LocalHosts Master MasterSetup
-                Monitoring NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials Objects Operations
-                ProcessLog Protobuf Proxy Raft Recovery Scheduler Supervision System TestCluster Tracing WhatIf Worker
-                ArgumentParser Crypto Logging NIOCore NIOPosix
+                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeSetup Objects Operations
+                Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
                 """),
+        module(
+            "Sources/tern/DevCluster",
+            uses: """
+                API APIClient CLinux DNSServer Health Identity LocalHosts Machine NetBalancer NetHTTP NetPKI Network
+                NodeSetup NodeTrials Objects Operations Polling Program System TestCluster Crypto Logging NIOCore
+                NIOPosix
+                """),
+        module(
+            "Sources/tern/Admin",
+            uses: """
+                API APIClient Access Adoption ChaosCore Controllers DevCluster Drill Fencing Health Identity KVCore
+                KVEtcd KVReplica Machine NetBalancer NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials Objects
+                Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging NIOCore NIOPosix
+                """),
+        module(
+            "Sources/tern/Services",
+            uses: """
+                API APIServer Access Admin Admission CLinux Controllers DevCluster Drill Envtest Identity KVCore KVEtcd
+                KVGateway KVReplica LocalHosts Machine Master MasterSetup Monitoring NetBalancer NetHTTP NetPKI Network
+                NodeSetup NodeTrials Objects Operations ProcessLog Program Raft Scheduler Supervision System Tracing
+                Worker ArgumentParser Logging NIOCore NIOPosix
+                """),
+        module(
+            "Sources/tern/Commands",
+            uses: """
+                API Access Admin ChaosCore Controllers DevCluster Drill Envtest Health KVEtcd LocalHosts Machine
+                NetBalancer NetPKI NetPlaces NodeSetup Operations Program Recovery Services System TestCluster
+                ArgumentParser
+                """),
+        program("Sources/tern/tern", uses: "Commands"),
         // Chaos
         module("chaos/ChaosCore"),
-        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI System NIOCore NIOPosix"),
+        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI Polling System NIOCore NIOPosix"),
         module("chaos/Envtest", uses: "API NetHTTP System Logging NIOCore"),
         module("chaos/LocalHosts", uses: "API CLinux NodeSetup Operations System NIOCore", embedded: "host.sh"),
         module(
             "chaos/TestCluster",
             uses: """
-                API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI NodeSetup System Logging NIOCore NIOHTTP1
-                NIOPosix
+                API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI NodeSetup Polling System Logging NIOCore
+                NIOHTTP1 NIOPosix
                 """),
         module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft HeapModule"),
         program("chaos/StoreSimulation", uses: "Simulation"),
@@ -393,6 +423,8 @@ let package = Package(
                 Network NetworkAgents NodeHost NodeSetup NodeTrials PodStorage Pods Protobuf Proxy Scheduler Supervision
                 System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
                 """),
+        tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program"),
+        tests("CommandsTests", uses: "API Commands Program ArgumentParser NIOCore"),
         tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),

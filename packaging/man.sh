@@ -17,7 +17,8 @@ printf '.SH SYNOPSIS\n.B tern\n.I command\n.RI [ options ]\n'
 printf '.SH DESCRIPTION\n'
 "$program" --help | verbatim
 printf '.SH COMMANDS\n'
-for word in $(commands); do section "$word"; done
+# The overview has several commands in a line, with commas between them.
+for word in $("$program" --help | sed -n 's/^  \([a-z][a-z, ]*[a-z]\)  .*/\1/p' | tr -d ,) version; do section "$word"; done
 cat <<'TEXT'
 .SH FILES
 .TP

@@ -64,6 +64,20 @@ func imports(_ text: String) -> Set<String> {
         try expectNoImport(of: ["Master", "Worker"], in: ["chaos", "bench", "Tests/TestDisk"])
     }
 
+    @Test func `the program's libraries know no flags, and neither a whole master nor a whole worker`() throws {
+        let libraries = ["Program", "Machine", "DevCluster", "Admin"].map { "Sources/tern/\($0)" }
+        try expectNoImport(of: ["ArgumentParser", "Master", "Worker"], in: libraries)
+    }
+
+    @Test func `commands leave the cluster's protocols to the libraries, and no library has a loop that waits`() throws
+    {
+        try expectNoImport(
+            of: ["APIClient", "NetGRPC", "NetHTTP", "Protobuf", "Polling"], in: ["Sources/tern/Commands"])
+        for (path, text) in try swiftFiles(["Sources/tern"]) {
+            #expect(!text.contains(/\bdeadline\b|usleep/), "\(path): use Wait")
+        }
+    }
+
     @Test func `the API and the control loops know neither the store nor the API server`() throws {
         try expectNoImport(
             of: modules(in: "Sources/KVStore").union(["Raft", "Objects", "Kinds", "Access", "Admission", "APIServer"]),

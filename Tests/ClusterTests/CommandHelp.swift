@@ -100,7 +100,13 @@ struct CommandHelp {
         }
     }
 
-    private func unknownFlags(in line: ArraySlice<String>) -> [String] {
+    private func unknownFlags(in typed: ArraySlice<String>) -> [String] {
+        // The verbs of `tern dev` work without that word.
+        let verbs = subcommands.first { $0.words.last == "dev" }?.subcommands.compactMap(\.words.last) ?? []
+        let line = typed.indices.flatMap { index in
+            index > typed.startIndex && typed[index - 1].hasSuffix("tern") && verbs.contains(typed[index])
+                ? ["dev", typed[index]] : [typed[index]]
+        }[...]
         let start = line.indices.dropLast().first { index in
             (line[index] == "tern" || line[index].hasSuffix("/tern"))
                 && subcommands.contains { $0.words.last == line[index + 1] }

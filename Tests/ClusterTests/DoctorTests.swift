@@ -42,7 +42,7 @@ struct DiagnosisTests {
     }
 
     @Test(arguments: [
-        ("stat", "tern status"), ("statsu", "tern status"), ("reset", "tern stop"), ("initialize", "tern init"),
+        ("stat", "tern status"), ("statsu", "tern status"), ("reset", "tern remove"), ("initialize", "tern init"),
         ("xyzzy", nil)
     ])
     func `a command that does not exist leads to the one that was meant`(_ word: String, _ suggestion: String?) {

@@ -85,6 +85,8 @@ struct FirstClusterTests {
             #expect(output.contains("containers need root"))
             let verdict = VerdictSteps(folder: user.folder, client: client)
             try await verdict.checkRightsAndAcceptance()
+            try GrammarSteps(folder: user.folder).checkReports()
+            GrammarSteps(folder: user.folder).checkDryRunsAndRepeats()
             for (fault, remedy) in [("kill", "start"), ("pause", "resume")] {
                 let master = try await user.survive(fault, client)
                 #expect(user.attempt("doctor").contains("-> tern \(remedy) \(master)"))

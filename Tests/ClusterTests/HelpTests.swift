@@ -44,19 +44,6 @@ struct HelpTests {
             try CommandHelp().unknownFlags(in: text) == ["tern member add --a", "tern master --c", "tern doctor --e"])
     }
 
-    @Test func `the help lists every command in one of four groups`() throws {
-        let text = tern("--help")
-        let headings = text.split(separator: "\n").filter { $0.hasSuffix("SUBCOMMANDS:") }
-        let groups = ["CLUSTER", "BACKUP AND REPAIR", "STORE", "DEVELOPMENT CLUSTER"]
-        #expect(headings == groups.map { "\($0) SUBCOMMANDS:" })
-        let commands = """
-            up down status leader kill start pause resume restart isolate heal host image init join stop master worker \
-            backup restore undelete upgrade member snapshot encryption token kubeconfig keys kv sim doctor dashboard \
-            trace version
-            """
-        for command in commands.split(separator: " ") { #expect(text.contains("\n  \(command) "), "\(command)") }
-    }
-
     @Test func `the manual page has a section for every command`() throws {
         let manual = Shell.run("sh \(Self.checkout)/packaging/man.sh \(TernProgram.command)")
         for command in try CommandHelp().displayed.dropFirst() {

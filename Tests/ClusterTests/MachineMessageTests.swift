@@ -17,6 +17,15 @@ struct MachineMessageTests {
         #expect(!Files.exists("\(cluster.folder)/1/etc/master.env"))
     }
 
+    @Test func `init on data without settings names the commands that go on`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        try Files.makeDirectory("\(cluster.folder)/1/data/store")
+        try Files.write("", to: "\(cluster.folder)/1/data/store/state.sqlite")
+        let output = cluster.tern(1, "init --name m1 --advertise-address 10.99.0.1 @")
+        #expect(output.contains("tern restore ") && output.contains("tern remove m1 --local"), "\(output)")
+    }
+
     @Test func `a restore of a missing file names it and makes no directory`() {
         let cluster = InstalledCluster()
         defer { cluster.remove() }

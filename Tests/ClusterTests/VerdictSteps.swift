@@ -53,6 +53,7 @@ struct VerdictSteps {
         let viewer: String = try await token(of: "viewer", role: "view")
         try await eventually("details") { poll(token: monitor).contains("\nno-backups cluster (at risk, since ") }
         try await eventually("no details") { poll(token: viewer) == "at risk\n503" }
+        try GrammarSteps(folder: folder).checkKubeconfigs(monitor: monitor, viewer: viewer)
         try await client.delete(.serviceAccounts, namespace: "kube-system", name: "monitor", DeleteOptions())
         #expect(!poll(token: monitor).contains("no-backups"))
         try await eventually("a refusal") { poll(token: monitor).hasSuffix("401") }

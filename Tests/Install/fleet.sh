@@ -160,7 +160,7 @@ try_removals() {
   interrupt red 'moving the pods' 'tern remove gray --yes'
   on green sh -c 'echo yes | tern remove gray'
   eventually 60 is_erased gray; has blue "blue green red"
-  refused 'has no machine' on red tern remove gray --yes
+  on red tern remove gray --yes | grep -q 'gray is removed, since' || fail "a repeated removal does not succeed"
   kubectl rollout status deployment/hello --timeout=120s
   join gray worker; ready gray; pods_max gray 60; on gray tern image load /opt/hello.tar
 

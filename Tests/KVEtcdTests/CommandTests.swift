@@ -197,7 +197,9 @@ struct CommandTests {
             let removed = members.tern("member remove \(number) --endpoint \(members.client("a"))")
             #expect(!removed.contains("[exit "), "\(removed)")
             #expect(members.numbers("b").keys.sorted() == ["a", "b", "c"])
-            let unknown = members.tern("member remove \(number) --endpoint \(members.client("a"))")
+            let repeated = members.tern("member remove \(number) --endpoint \(members.client("a"))")
+            #expect(repeated.contains("has no member \(number)") && !repeated.contains("[exit "), "\(repeated)")
+            let unknown = members.tern("member promote \(number) --endpoint \(members.client("a"))")
             #expect(unknown.contains("member not found") && unknown.contains("[exit "), "\(unknown)")
         }
     }

@@ -1,17 +1,14 @@
 // A drill asks a cluster whose masters have just restarted or changed their leader. A missed answer then means that the
 // answer is unknown, and must not end the drill. Only requests that may be sent twice go through here.
 import API
+import Polling
 
 package enum Repetition {
     /// Repeats `ask` until it returns, or the API refuses it. Throws the last error once `patience` has passed.
     package static func answer<Answer>(
         within patience: Duration = .seconds(30), _ ask: () async throws -> Answer
     ) async throws -> Answer {
-        let deadline: ContinuousClock.Instant = .now + patience
-        while true {
-            do { return try await ask() } catch { guard !isRefusal(error), .now < deadline else { throw error } }
-            try await Task.sleep(for: .milliseconds(250))
-        }
+        try await Wait(patience).insist(while: { !isRefusal($0) }, ask)
     }
 
     /// 408 and 429 invite another attempt.

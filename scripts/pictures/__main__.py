@@ -53,6 +53,7 @@ def dashboard(program: Path) -> None:
 
 DIAGRAMS: dict[str, tuple[Path, Callable[[], str]]] = {
     "architecture": (DOCS / "architecture.svg", diagrams.architecture),
+    "modules": (DOCS / "internals/modules.svg", diagrams.modules),
     "fencing": (DOCS / "operate/fencing.svg", diagrams.fencing),
 }
 SCREENSHOTS: dict[str, Callable[[Path], None]] = {"drill": drill, "dashboard": dashboard}

@@ -91,3 +91,36 @@ def fencing() -> str:
     for second, event in ((0, "last renewal of the Lease"), (permit, "the worker gives up"), (wait, "the leader acts")):
         parts += [line(f"M{x(second)} 150v12"), text(x(second), 182, f"{second} s\n{event}")]
     return drawing("The timeline of fencing", 210, parts)
+
+
+def modules() -> str:
+    """Each row uses only the rows below it."""
+    rows: list[list[tuple[int, Fill, str]]] = [
+        [(730, Fill.AMBER, "tern: the executable, which calls Commands: flags and output")],
+        [(400, Fill.AMBER, "Services: tern master, worker and kv"), (320, Fill.WHITE, "")],
+        [
+            (195, Fill.BLUE, "Master\nassembles"),
+            (195, Fill.GREEN, "Worker\nassembles"),
+            (320, Fill.AMBER, "Admin, DevCluster, Machine, Program:\nthe operator's logic; the drills of chaos"),
+        ],
+        [
+            (360, Fill.BLUE, "Membership, Serving, Monitoring, LeaderWork,\nEncryption, Identity, Operations"),
+            (360, Fill.GREEN, "NetworkAgents, Supervision, NodeTrials,\nNodeSetup"),
+        ],
+        [
+            (360, Fill.BLUE, "APIServer, Admission, Access, Kinds,\nObjects, Controllers, Scheduler"),
+            (360, Fill.GREEN, "Kubelet, PodStorage, NodeHost, Pods, CRI,\nProxy, Network, DNSServer"),
+        ],
+        [
+            (360, Fill.BLUE, "KVEtcd, KVReplica, KVDisk, KVCore, Raft"),
+            (360, Fill.GREY, "Health, Fencing, ProcessLog, Polling"),
+        ],
+        [(730, Fill.GREY, "API, APIClient, CEL; the modules of Net; System")],
+    ]
+    parts = []
+    for row, cells in enumerate(rows):
+        x = 15
+        for width, fill, words in cells:
+            parts += [box(x, 12 + 52 * row, width, 44, fill, words)] if words else [line(f"M{x + 160} 56v60", 1)]
+            x += width + 10
+    return drawing("Tern's modules: each row uses only those below it", 380, parts)

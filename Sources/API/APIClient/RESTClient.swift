@@ -16,6 +16,12 @@ package struct RESTClientConfiguration: Sendable {
     package var tls: ClientTLS?
     /// A file with a bearer token; it is reread when the token is rotated.
     package var tokenFile: String?
+    /// Gives the bearer token instead of `tokenFile`.
+    package var bearerToken: (@Sendable () -> String?)?
+    /// The beginning of every path, if the API is behind a gateway.
+    package var pathPrefix: String = ""
+    /// Headers of every request, such as those of impersonation.
+    package var headers: [(String, String)] = []
     package var userAgent = "tern"
     /// The timeout of every request except watches.
     package var timeout: TimeAmount = .seconds(30)
@@ -54,7 +60,8 @@ package final class RESTClient: ObjectClient {
         self.configuration = configuration
         var settings = HTTPClientConfiguration(tls: configuration.tls)
         settings.userAgent = configuration.userAgent
-        settings.bearerToken = configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
+        settings.bearerToken =
+            configuration.bearerToken ?? configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
         self.logger = logger
         http = HTTPClient(configuration: settings, group: group, logger: logger)
         endpoints = Mutex((try Self.parseEndpoints(configuration.servers), 0))
@@ -99,7 +106,18 @@ package final class RESTClient: ObjectClient {
         return try await withFailover(method, status: \.status) { (endpoint) throws(HTTPClientError) in
             try await self.http.send(
                 HTTPClientRequest(
-                    method: method, endpoint: endpoint, target: target, headers: headers, body: body, timeout: timeout))
+                    method: method, endpoint: endpoint, target: self.configuration.pathPrefix + target,
+                    headers: headers + self.configuration.headers, body: body, timeout: timeout))
+        }
+    }
+
+    /// Sends a GET, and returns as soon as the response begins.
+    package func stream(_ target: String, headers: [(String, String)]) async throws(StatusError) -> HTTPClientStream {
+        try await withFailover("GET", status: \.status) { (endpoint) throws(HTTPClientError) in
+            try await self.http.stream(
+                HTTPClientRequest(
+                    method: "GET", endpoint: endpoint, target: self.configuration.pathPrefix + target,
+                    headers: headers + self.configuration.headers, timeout: self.configuration.timeout))
         }
     }
 
@@ -211,12 +229,7 @@ extension RESTClient {
             Target.path(resource, namespace)
             + Target.query(
                 options, [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", "\(seconds)")])
-        let stream = try await withFailover("GET", status: \.status) { (endpoint) throws(HTTPClientError) in
-            try await self.http.stream(
-                HTTPClientRequest(
-                    method: "GET", endpoint: endpoint, target: target, headers: [("accept", "application/json")],
-                    timeout: self.configuration.timeout))
-        }
+        let stream = try await stream(target, headers: [("accept", "application/json")])
         guard stream.status == 200 else { throw await Self.readError(stream) }
         let lines = WatchLines(stream.body)
         return WatchStream { try await lines.next() }

@@ -117,7 +117,8 @@ package final class MasterNode: Sendable {
         settings.leaseExecutor = urgent
         peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
         let health = try HealthWatch(configuration, identity, replica, peers, logger)
-        settings.pages = Dashboard(replica: replica, peers: peers, health: { health.tree })
+        let dashboard = Dashboard(replica: replica, peers: peers, health: { health.tree })
+        settings.pages = dashboard
         tracer = try configuration.tracing.map {
             try Tracer($0, service: "tern-master", instance: configuration.name, group: group, logger: logger)
         }
@@ -157,7 +158,8 @@ package final class MasterNode: Sendable {
             monitor: watchdog.monitor, serving: serving, trials: trials, history: history,
             returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
             heartbeats: HeartbeatService(
-                controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health)
+                controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health,
+            dashboard: dashboard)
         http = Self.httpServer(configuration, serving, service, group, logger)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)

@@ -26,6 +26,8 @@ import Synchronization
 
 struct MasterService: HTTPService {
     private static let prefix = "/tern/"
+    /// A client may read these with the right to monitor, or with a role for the path.
+    private static let monitorPaths: Set<String> = [Verdict.mastersPath, HistoryStore.path]
     let server: APIServer
     let replica: Replica
     /// PEM of the cluster's CA.
@@ -43,6 +45,7 @@ struct MasterService: HTTPService {
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
     let health: HealthWatch
+    let dashboard: Dashboard
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -112,7 +115,13 @@ struct MasterService: HTTPService {
             return serve(request, response)
         }
         if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }
-        server.permit(request, response) { serve(request, response) }
+        guard request.method == "GET", Self.monitorPaths.contains(request.path) else {
+            return server.permit(request, response) { serve(request, response) }
+        }
+        server.permitMonitor(request, response) { access in
+            guard access == .details else { return server.permit(request, response) { serve(request, response) } }
+            server.record(request, response) { serve(request, response) }
+        }
     }
 
     /// Whether this is a master-to-master request. It needs no RBAC role, because a leader of an older version would
@@ -138,6 +147,7 @@ struct MasterService: HTTPService {
         switch (request.method, request.path) {
         case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
+        case ("GET", Verdict.mastersPath): Task { sendJSON(response, 200, await dashboard.masters(own: status())) }
         case ("GET", HistoryStore.path):
             do throws(StatusError) {
                 sendJSON(response, 200, try HistoryStore(replica).answer(since: request.query("since")))

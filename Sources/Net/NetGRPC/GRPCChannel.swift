@@ -3,6 +3,7 @@
 import NIOCore
 import NIOHPACK
 import NetPKI
+import NetPlaces
 import Synchronization
 
 /// Calls of one server over one HTTP/2 connection.
@@ -110,7 +111,8 @@ package final class GRPCChannel: Sendable {
                 if case .dialing(let current) = connection, current === pending { connection = .none }
             }
             if let status = error as? GRPCStatus { throw status }
-            throw GRPCStatus(.unavailable, "connection error: \(target): \(error)", mayHaveRun: false)
+            throw GRPCStatus(
+                .unavailable, "connection error: \(target): \(connectionTrouble(error))", mayHaveRun: false)
         }
     }
 

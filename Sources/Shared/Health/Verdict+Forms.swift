@@ -5,6 +5,8 @@ import System
 extension Verdict {
     /// The path at which each master serves its verdict.
     package static let path: String = "/tern/health"
+    /// The path at which a master serves its verdict together with the status of every master.
+    package static let mastersPath: String = "/tern/masters"
     /// So many findings of one name are listed. One more, with the subject `others`, counts the rest.
     package static let listedPerNameMax: Int = 20
     private static let others: String = "others"

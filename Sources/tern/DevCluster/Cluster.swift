@@ -5,14 +5,19 @@ import API
 import Glibc
 import Identity
 import LocalHosts
+import Machine
 import NetPKI
+import Operations
+import Program
 import System
 
-struct Cluster {
+package struct Cluster {
     /// The cluster's hosts, addresses and file paths.
-    var layout: Layout
+    package var layout: Layout
     /// The program that the hosts and the gateway run.
-    var binary = executablePath()
+    var binary: String
+
+    package init(layout: Layout, binary: String = executablePath()) { (self.layout, self.binary) = (layout, binary) }
 
     /// Takes a lock until the returned descriptor is closed, so that two commands do not create the cluster at the same
     /// time.
@@ -64,6 +69,35 @@ struct Cluster {
         }
     }
 
+    /// As `heal`, and starts the gateway too.
+    package func repair() throws {
+        for host in layout.hosts where HostProcess(layout: layout, host: host).pid == nil {
+            printProgress("starting \(host.name)")
+        }
+        try heal()
+        _ = try Gateway(layout: layout, binary: binary).ensureRunning()
+    }
+
+    /// Restarts the host's program in order, or starts a host that does not run. Returns when the host is ready.
+    package func restart(_ host: Host, seconds: Int) async throws {
+        try layout.enterNetwork()
+        let (process, restartedAt) = (HostProcess(layout: layout, host: host), NodeReadiness.now)
+        var processStartedAt: WallTime?
+        if process.pid == nil {
+            try revive(host)
+        } else {
+            processStartedAt = NodeReadiness.startTime(of: try await process.restartProgram(seconds: seconds))
+        }
+        try await Readiness(layout: layout, port: layout.apiPort).waitForReturn(
+            of: host, since: restartedAt, processStartedAt: processStartedAt ?? restartedAt, seconds: seconds)
+    }
+
+    /// Plugs the host in, and starts it unless it runs.
+    package func revive(_ host: Host) throws {
+        try Switch(layout: layout).setPort(host, up: true)
+        try startHost(host)
+    }
+
     /// The identity and the addresses of the masters follow from the directory's path, so their stores fit no other.
     private func requireOwnDirectory() throws {
         let file: String = "\(layout.root)/directory"
@@ -77,20 +111,24 @@ struct Cluster {
     }
 
     /// Stops hosts, workers first, then the gateway; keeps every file.
-    func down() throws {
+    package func down() throws {
         // Thaws the hosts first, because a frozen process cannot handle SIGTERM.
         for host in layout.hosts {
             let process = HostProcess(layout: layout, host: host)
             if process.pid != nil { try process.setFrozen(false) }
         }
-        for host in layout.workers + layout.masters { HostProcess(layout: layout, host: host).stop(graceSeconds: 6) }
+        for host in layout.workers + layout.masters {
+            let process = HostProcess(layout: layout, host: host)
+            if process.pid != nil { printProgress("stopping \(host.name)") }
+            process.stop(graceSeconds: 6)
+        }
         Gateway(layout: layout, binary: binary).stop()
         for host in layout.hosts { HostProcess(layout: layout, host: host).removeCgroups() }
         Switch(layout: layout).down()
     }
 
     /// Stops everything and deletes the cluster's files.
-    func remove() throws {
+    package func remove() throws {
         try down()
         for path in try Files.mountPoints(below: layout.root).reversed() { try Files.unmount(path) }
         try Files.removeTree(layout.root)
@@ -191,7 +229,7 @@ struct Cluster {
             environment: environment())
     }
 
-    private var podLimitFlags: [String] { layout.limitsPods ? PodLimitArguments.newClusterFlags : [] }
+    private var podLimitFlags: [String] { layout.limitsPods ? ServiceFlags.podLimitsOfNewCluster : [] }
 
     /// Low eviction thresholds for the disk, because a developer's disk is often nearly full.
     private static let evictionFlags = [
@@ -215,7 +253,7 @@ struct Cluster {
     // MARK: - The user's kubeconfig and environment file
 
     /// Reissues the administrator's certificate and kubeconfigs, after the cluster's CA has changed.
-    func renewClientFiles() throws {
+    package func renewClientFiles() throws {
         let files = AdministratorFiles(layout)
         for path in [files.certificate, files.key, layout.kubeconfig] { unlink(path) }
         guard let port = Int(try Files.text(layout.portFile).filter(\.isNumber)) else {

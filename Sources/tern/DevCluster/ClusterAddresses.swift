@@ -1,10 +1,11 @@
 // The addresses of a development cluster, for one or both families. The families are chosen at the first start and kept
 // in a file, so that every command finds the same ones.
 import API
+import Program
 import System
 
 /// The address families of a cluster, the primary one first, and its ranges.
-struct ClusterAddresses: Hashable {
+package struct ClusterAddresses: Hashable {
     var families: [IPFamily]
 
     /// Reads `IPv4`, `IPv6`, `IPv4,IPv6` or `IPv6,IPv4`.

@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import NetBalancer
 import Network
+import Program
 
 struct EgressTargets: Sendable {
     /// A target that the proxy does not connect to.

@@ -2,27 +2,27 @@
 import Glibc
 import Identity
 import LocalHosts
+import Machine
 import NetBalancer
 import NetPKI
+import Program
 import System
 import TestCluster
 
-struct FaultableCluster: TestMasters {
-    private static let restartMillisecondsMax: Int = 60_000
-    let layout: Layout
-    let authority: CertificateAuthority
-    let administrator: ClientTLS
+package struct FaultableCluster: TestMasters {
+    private static let restartSecondsMax: Int = 60
+    package let layout: Layout
+    package let authority: CertificateAuthority
+    package let administrator: ClientTLS
 
-    init(_ layout: Layout) throws {
+    package init(_ layout: Layout) throws {
         let identity = try ClusterIdentity(directory: layout.pki)
         (self.layout, authority) = (layout, identity.clusterCA)
-        administrator = try ClientTLS(
-            trustRootsPEM: authority.certificatePEM,
-            identity: try TLSIdentity(try identity.administratorCertificate(name: Administrator.name)))
+        administrator = try identity.administratorTLS()
     }
 
     /// A new cluster on loopback. Its ports are random too, because two of many directories may share their addresses.
-    init(masters: Int, in directory: TestDirectory) throws {
+    package init(masters: Int, in directory: TestDirectory) throws {
         let port = Int.random(in: 2000..<2900) * 10
         guard var shape = ClusterShape(text: "loopback \(masters) 0 \(port) \(port + 1) \(port + 2)") else {
             throw CommandFailure("a cluster cannot have \(masters) masters")
@@ -35,15 +35,15 @@ struct FaultableCluster: TestMasters {
         try self.init(layout)
     }
 
-    var servers: [Backend] { layout.masters.map { Backend(host: $0.address, port: layout.apiPort) } }
+    package var servers: [Backend] { layout.masters.map { Backend(host: $0.address, port: layout.apiPort) } }
 
-    func log(of master: String) -> String { layout.log(master) }
+    package func log(of master: String) -> String { layout.log(master) }
 
-    func kubeconfig(_ user: IssuedCertificate, port: Int) -> String {
+    package func kubeconfig(_ user: IssuedCertificate, port: Int) -> String {
         Kubeconfig.text(authorityPEM: authority.certificatePEM, user, server: "https://127.0.0.1:\(port)")
     }
 
-    func erase() throws {
+    package func erase() throws {
         // With its record of the last cluster, the identity would found no other.
         let record = "\(layout.pki)/cluster"
         if Files.exists(record) { try Files.remove(record) }
@@ -53,14 +53,14 @@ struct FaultableCluster: TestMasters {
         try Files.makeDirectory(layout.logs)
     }
 
-    func perform(_ action: HostAction, on name: String) async throws {
+    package func perform(_ action: HostAction, on name: String) async throws {
         guard let host = layout.host(name) else { throw CommandFailure("no host '\(name)'") }
         let process = HostProcess(layout: layout, host: host)
         switch action {
         case .start: try Cluster(layout: layout).startHost(host)
         case .freeze, .thaw: try process.setFrozen(action == .freeze)
         case .unplug, .plug: try Switch(layout: layout).setPort(host, up: action == .plug)
-        case .restart: try await restart(process)
+        case .restart: _ = try await process.restartProgram(seconds: Self.restartSecondsMax)
         case .kill:
             guard let pid = process.pid else { throw CommandFailure("\(name) does not run") }
             process.kill()
@@ -69,16 +69,25 @@ struct FaultableCluster: TestMasters {
         }
     }
 
-    private func restart(_ process: HostProcess) async throws {
-        guard let old = process.programPid, kill(old, SIGTERM) == 0 else {
-            throw CommandFailure("\(process.host.name) does not run")
-        }
-        let deadline = monotonicMilliseconds() + Self.restartMillisecondsMax
-        while process.programPid ?? old == old {
-            guard monotonicMilliseconds() < deadline else {
-                throw CommandFailure("\(process.host.name) does not restart")
+}
+
+extension FaultableCluster {
+    /// Strikes the development cluster with the fault that `text` names, and returns when it has ended.
+    package static func strike(_ text: String) async throws {
+        let layout = try Layout.current()
+        let targets = FaultTargets(
+            masters: layout.masters.count, workers: layout.workers.count, .development(hasCables: !layout.isOnLoopback))
+        let fault = try targets.fault(text)
+        guard case .host(let choice) = fault.kind else { preconditionFailure("\(fault) was accepted outside a test") }
+        try layout.enterNetwork()
+        let cluster = try FaultableCluster(layout)
+        let hosts = try HostFaults(cluster, targets, tls: cluster.administrator)
+        do {
+            try await Signals.cancelling {
+                try await hosts.strike(choice, milliseconds: fault.milliseconds, seed: .random(in: 0 ... .max)) {
+                    printLine("\(fault) (\($0.joined(separator: " ")))")
+                }
             }
-            try await Task.sleep(for: .milliseconds(50))
-        }
+        } catch is CancellationError { throw CommandEnd(.interrupted) }
     }
 }

@@ -10,11 +10,12 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetBalancer
-import NetDNS
 import NetHTTP
 import NetPKI
 import NodeSetup
 import NodeTrials
+import Polling
+import Program
 import System
 
 struct Gateway {
@@ -39,12 +40,9 @@ struct Gateway {
         try Files.write("\(port)\n", to: layout.portFile)
         try process.start(
             [binary, "gateway", "--clone", layout.baseDirectory, "--port", "\(port)"], log: layout.log(Self.name))
-        let deadline = monotonicMilliseconds() + 10_000
-        while !acceptsConnections(port) {
-            guard process.pid != nil, monotonicMilliseconds() < deadline else {
-                throw CommandFailure("the gateway did not start; see \(layout.log(Self.name))")
-            }
-            usleep(5_000)
+        _ = Wait(seconds: 10, every: .milliseconds(5)).blocking { acceptsConnections(port) || process.pid == nil }
+        guard process.pid != nil, acceptsConnections(port) else {
+            throw CommandFailure("the gateway did not start; see \(layout.log(Self.name))")
         }
         return port
     }
@@ -53,13 +51,14 @@ struct Gateway {
     private static func lockPorts() throws -> Int32 {
         let lock = open(portLockPath, O_RDONLY | O_CLOEXEC)
         guard lock >= 0 else { throw FileError("open", portLockPath) }
-        let deadline = monotonicMilliseconds() + 60_000
-        while flock(lock, LOCK_EX | LOCK_NB) != 0 {
-            guard errno == EWOULDBLOCK, monotonicMilliseconds() < deadline else {
-                defer { close(lock) }
-                throw FileError("lock", portLockPath)
-            }
-            usleep(10_000)
+        var code: Int32 = 0
+        _ = Wait(seconds: 60, every: .milliseconds(10)).blocking {
+            code = flock(lock, LOCK_EX | LOCK_NB) == 0 ? 0 : errno
+            return code != EWOULDBLOCK
+        }
+        guard code == 0 else {
+            close(lock)
+            throw FileError("lock", portLockPath, code)
         }
         return lock
     }
@@ -108,14 +107,18 @@ struct Gateway {
 }
 
 /// The servers of the gateway process.
-struct GatewayServer {
-    var layout: Layout
-    var port: Int
+package struct GatewayServer {
+    package var layout: Layout
+    package var port: Int
     /// The targets on this machine itself that the HTTP proxy may connect to: `host:port,...`.
     var egressExceptions: String
-    var logger: Logger
+    package var logger: Logger
 
-    func run() async throws {
+    package init(layout: Layout, port: Int, egressExceptions: String, logger: Logger) {
+        (self.layout, self.port, self.egressExceptions, self.logger) = (layout, port, egressExceptions, logger)
+    }
+
+    package func run() async throws {
         let machineGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let targets = try EgressTargets(exceptions: egressExceptions)
         let namespace = layout.namespacePath(layout.switchNamespace)

@@ -4,18 +4,20 @@ import NodeSetup
 import Operations
 import System
 
-struct HostHealth {
-    var layout: Layout
+package struct HostHealth {
+    package var layout: Layout
+
+    package init(layout: Layout) { self.layout = layout }
 
     /// Whether the development cluster is running, judged by its network namespace, or on loopback by its processes.
-    static func isRunning(_ layout: Layout) -> Bool {
+    package static func isRunning(_ layout: Layout) -> Bool {
         guard layout.isOnLoopback else { return Files.exists(layout.namespacePath(layout.switchNamespace)) }
         return ([Gateway.name] + layout.hosts.map(\.name)).contains {
             TrackedProcess(pidFile: layout.pidFile($0)).pid != nil
         }
     }
 
-    func findings() throws -> [Finding] {
+    package func findings() throws -> [Finding] {
         // `binary` is needed only to start the gateway.
         let isGatewayRunning = Gateway(layout: layout, binary: "").runningPort != nil
         return try [isGatewayRunning ? Finding("gateway") : Finding("gateway", "it does not run", remedy: "tern up")]
@@ -24,7 +26,7 @@ struct HostHealth {
 
     /// A stopped master that is no member must not start with its store: two of them would serve their old cluster.
     /// `cluster` has a line for each member, if any has answered.
-    func advising(_ findings: [Finding], beside cluster: [Finding]) -> [Finding] {
+    package func advising(_ findings: [Finding], beside cluster: [Finding]) -> [Finding] {
         let former: [Host] = layout.masters.filter { host in !cluster.contains { $0.subject == "master \(host.name)" } }
         guard former.count < layout.masters.count else { return findings }
         return findings.map { (finding: Finding) -> Finding in

@@ -6,11 +6,15 @@
 import Glibc
 import LocalHosts
 import NodeSetup
+import Polling
+import Program
 import System
 
-struct HostProcess {
-    var layout: Layout
-    var host: Host
+package struct HostProcess {
+    package var layout: Layout
+    package var host: Host
+
+    package init(layout: Layout, host: Host) { (self.layout, self.host) = (layout, host) }
 
     private var outerProcess: TrackedProcess { TrackedProcess(pidFile: layout.pidFile(host.name)) }
 
@@ -20,7 +24,7 @@ struct HostProcess {
     }
 
     /// The PID of the outer process; nil if the host does not run.
-    var pid: pid_t? { outerProcess.pid }
+    package var pid: pid_t? { outerProcess.pid }
 
     /// When the outer process was started; nil when it does not run.
     var startedAt: WallTime? { pid.flatMap { NodeReadiness.startTime(of: $0) } }
@@ -45,7 +49,7 @@ struct HostProcess {
     }
 
     /// Starts the host unless it is running. Its pid 1 keeps `command` running.
-    func start(_ command: [String], environment: [String: String]) throws {
+    package func start(_ command: [String], environment: [String: String]) throws {
         if pid != nil { return }
         var variables = environment
         variables["PATH"] = HostScript.searchPath
@@ -72,7 +76,7 @@ struct HostProcess {
     }
 
     /// Kills the host at once. Its disk keeps the data that was written.
-    func kill() {
+    package func kill() {
         if let plain { return plain.kill() }
         if let pid { Glibc.kill(pid, SIGKILL) }
         killLeftovers()
@@ -80,7 +84,7 @@ struct HostProcess {
     }
 
     /// Silences and kills the host, and takes what only its kernel had: unsynced data, rules, devices and connections.
-    func cutPower() throws {
+    package func cutPower() throws {
         try Switch(layout: layout).setPort(host, up: false)
         try setFrozen(true)
         // The end of the host unmounts its overlays, which syncs the disk. So the data is looked for before.
@@ -98,11 +102,35 @@ struct HostProcess {
     }
 
     /// Asks the host to stop gracefully, and kills it after `graceSeconds`.
-    func stop(graceSeconds: Int) {
+    package func stop(graceSeconds: Int) {
         if let initPid { Glibc.kill(initPid, SIGTERM) }
-        let deadline = monotonicMilliseconds() + graceSeconds * 1000
-        while pid != nil && monotonicMilliseconds() < deadline { usleep(20_000) }
+        _ = Wait(seconds: graceSeconds, every: .milliseconds(20)).blocking { pid == nil }
         kill()
+    }
+
+    /// Ends the host's program in order, and returns the PID of the one that the host's pid 1 starts in its place.
+    func restartProgram(seconds: Int) async throws -> pid_t {
+        guard let old = programPid, Glibc.kill(old, SIGTERM) == 0 else {
+            throw CommandFailure("\(host.name) does not run")
+        }
+        // A frozen program would never act on the signal.
+        if isFrozen { try setFrozen(false) }
+        let wait = Wait(seconds: seconds, every: .milliseconds(20)).showing("\(host.name) has restarted")
+        guard let new = try await wait.value({ programPid.flatMap { $0 == old ? nil : $0 } }) else {
+            throw CommandFailure("\(host.name) did not restart in time; see \(layout.log(host.name))")
+        }
+        return new
+    }
+
+    /// Silences the host, or connects it again.
+    package func setPlugged(_ isPlugged: Bool) throws { try Switch(layout: layout).setPort(host, up: isPlugged) }
+
+    /// Replaces this process with a command that runs inside the host.
+    package func execute(_ command: [String]) throws -> Never {
+        try layout.requireNamespaces("'tern host'", instead: "your own shell reaches \(host.address)")
+        guard let initPid else { throw CommandFailure("\(host.name) does not run") }
+        // Enters the network, mount, UTS, IPC, PID and cgroup namespaces of the host's pid 1.
+        throw replaceProcess(with: ["nsenter", "-t", "\(initPid)", "-n", "-m", "-u", "-i", "-p", "-C", "--"] + command)
     }
 
     /// Whether `tern pause` has frozen the host. Checks the files of both cgroup v2 and v1.
@@ -120,7 +148,7 @@ struct HostProcess {
     }
 
     /// Freezes or thaws every process of the host.
-    func setFrozen(_ frozen: Bool) throws {
+    package func setFrozen(_ frozen: Bool) throws {
         if frozen && pid == nil { throw CommandFailure("\(host.name) does not run") }
         if let plain { return plain.setFrozen(frozen) }
         if Files.exists("/sys/fs/cgroup/cgroup.controllers") {
@@ -158,11 +186,10 @@ struct HostProcess {
 
     /// Kills every process that is still in the host's cgroups, such as containers that outlived their host.
     private func killLeftovers() {
-        for _ in 0..<50 {
+        _ = Wait(seconds: 1, every: .milliseconds(20)).blocking {
             let pids = cgroupFolders.flatMap(processes(below:))
-            if pids.isEmpty { return }
             for pid in pids { Glibc.kill(pid, SIGKILL) }
-            usleep(20_000)
+            return pids.isEmpty
         }
     }
 
@@ -183,9 +210,4 @@ struct HostProcess {
     private func children(of folder: String) -> [String] {
         Files.names(in: folder).map { "\(folder)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }
     }
-}
-
-extension Result {
-    /// The value, or nil on any failure. Use it where a failure just means that something is absent.
-    var success: Success? { if case .success(let value) = self { value } else { nil } }
 }

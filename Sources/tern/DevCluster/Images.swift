@@ -2,6 +2,7 @@
 // `tern.local/web` answers HTTP on port 8080 with its pod's name and version. `tern.local/tools` has a shell, the usual
 // tools, and the machine's own wget, because the wget in Debian's busybox crashes when given a timeout.
 import NodeSetup
+import Program
 import System
 
 enum ClusterImages {

@@ -1,5 +1,6 @@
 // Installs the programs that the development cluster needs besides `tern`, using the scripts in <prefix>/share/tern. In
 // a clone of the repository these scripts are absent, and `make up` has already installed the programs.
+import Program
 import System
 
 struct InstalledTools {

@@ -5,30 +5,31 @@ import API
 import Crypto
 import Glibc
 import LocalHosts
+import Program
 import System
 
 /// One host of the development cluster.
-struct Host: Hashable {
-    enum Role: String { case master, worker }
-    var name: String
-    var role: Role
+package struct Host: Hashable {
+    package enum Role: String { case master, worker }
+    package var name: String
+    package var role: Role
     /// The host's addresses on the switch, one for each of the cluster's families.
     var addresses: [String]
     /// The host's address in the primary IP family.
-    var address: String { addresses[0] }
+    package var address: String { addresses[0] }
 }
 
-struct Layout {
+package struct Layout {
     /// The directory in which the cluster was started.
-    var baseDirectory: String
+    package var baseDirectory: String
     /// Six hexadecimal digits of the SHA-256 of `baseDirectory`. They make the names of namespaces and cgroups unique.
-    var hash: String
+    package var hash: String
     var hosts: [Host]
     let addresses: ClusterAddresses
     let shape: ClusterShape
 
     /// Without `shape`, the layout has the one that the cluster's directory records.
-    init(baseDirectory: String, shape: ClusterShape? = nil) throws {
+    package init(baseDirectory: String, shape: ClusterShape? = nil) throws {
         self.baseDirectory = baseDirectory
         let addresses = ClusterAddresses.saved(in: Self.familiesFile(baseDirectory))
         self.addresses = addresses
@@ -57,11 +58,11 @@ struct Layout {
         return shape
     }
 
-    var isOnLoopback: Bool { shape.hosting == .loopback }
+    package var isOnLoopback: Bool { shape.hosting == .loopback }
 
     /// Throws unless this user may act on the cluster. On loopback that is only its owner: processes and files that
     /// root added would be out of the owner's reach.
-    func requireRights(_ reason: String) throws {
+    package func requireRights(_ reason: String) throws {
         guard Files.exists(root) else {
             throw CommandFailure("the cluster does not run here: 'make up' or 'tern up' starts it")
         }
@@ -89,10 +90,10 @@ struct Layout {
                 + (instead.map { "; \($0)" } ?? ""))
     }
 
-    var masters: [Host] { hosts.filter { $0.role == .master } }
-    var workers: [Host] { hosts.filter { $0.role == .worker } }
+    package var masters: [Host] { hosts.filter { $0.role == .master } }
+    package var workers: [Host] { hosts.filter { $0.role == .worker } }
     /// The hosts that run pods.
-    var nodes: [Host] { hasMasterWorkers ? hosts : workers }
+    package var nodes: [Host] { hasMasterWorkers ? hosts : workers }
     /// Whether masters also run a worker, according to the last `tern up`.
     var hasMasterWorkers: Bool { Files.exists(masterWorkersFile) }
     var masterWorkersFile: String { "\(root)/master-workers" }
@@ -100,12 +101,12 @@ struct Layout {
     var limitsPods: Bool { Files.exists(podLimitsFile) }
     var podLimitsFile: String { "\(root)/pod-limits" }
     /// Extra flags for `tern worker`, from the last `tern up`.
-    var workerOptions: [String] {
+    package var workerOptions: [String] {
         let text = Result(catching: { try Files.text(workerOptionsFile) }).success ?? ""
         return text.split(whereSeparator: \.isWhitespace).map(String.init)
     }
     var workerOptionsFile: String { "\(root)/worker-options" }
-    func host(_ name: String) -> Host? { hosts.first { $0.name == name } }
+    package func host(_ name: String) -> Host? { hosts.first { $0.name == name } }
 
     private static func familiesFile(_ baseDirectory: String) -> String { "\(baseDirectory)/.tern/ip-families" }
     /// The file that records the cluster's address families.
@@ -118,56 +119,64 @@ struct Layout {
     let legacyLoadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]
-    var apiPort: Int { shape.apiPort }
-    var peerPort: Int { shape.peerPort }
-    var etcdPort: Int { shape.storePort }
+    package var apiPort: Int { shape.apiPort }
+    package var peerPort: Int { shape.peerPort }
+    package var etcdPort: Int { shape.storePort }
     let proxyPort = 3128
 
     /// The directory with all of the cluster's files.
-    var root: String { "\(baseDirectory)/.tern" }
-    var pki: String { "\(root)/pki" }
-    var kubeconfig: String { "\(root)/kubeconfig" }
+    package var root: String { "\(baseDirectory)/.tern" }
+    package var pki: String { "\(root)/pki" }
+    package var kubeconfig: String { "\(root)/kubeconfig" }
     var environmentFile: String { "\(root)/env" }
     /// The file with the gateway's port. It also marks that the cluster has been created.
-    var portFile: String { "\(root)/port" }
+    package var portFile: String { "\(root)/port" }
     var logs: String { "\(root)/log" }
-    var run: String { "\(root)/run" }
-    func data(_ host: Host) -> String { "\(root)/\(host.name)" }
-    func log(_ name: String) -> String { "\(logs)/\(name).log" }
+    package var run: String { "\(root)/run" }
+    package func data(_ host: Host) -> String { "\(root)/\(host.name)" }
+    package func log(_ name: String) -> String { "\(logs)/\(name).log" }
     /// The file with the PID of a host's outer process, or of the gateway.
     func pidFile(_ name: String) -> String { "\(run)/\(name).pid" }
 
     /// The network namespace of the bridge that connects the hosts (see `Switch`).
     var switchNamespace: String { "tern-\(hash)-sw" }
-    func namespace(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
+    package func namespace(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
     func namespacePath(_ name: String) -> String { "/run/netns/\(name)" }
     func cgroup(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
 
     /// The value of `--initial-cluster`: `m1=https://10.89.0.11:2380,...`.
-    var initialCluster: String {
+    package var initialCluster: String {
         masters.map { "\($0.name)=https://\($0.address.bracketed):\(peerPort)" }.joined(separator: ",")
     }
-    var masterEndpoints: String { masters.map { "\($0.address.bracketed):\(apiPort)" }.joined(separator: ",") }
+    package var masterEndpoints: String { masters.map { "\($0.address.bracketed):\(apiPort)" }.joined(separator: ",") }
 
     /// The cluster that the current directory (or one above it) belongs to; elsewhere the one that `. .tern/env` chose.
-    static func current() throws -> Layout {
-        var folder = currentDirectory()
-        while !folder.isEmpty {
-            if [".tern", "Package.swift"].contains(where: { Files.status("\(folder)/\($0)") != nil }) {
-                return try Layout(baseDirectory: folder)
-            }
-            folder = String(folder[..<(folder.lastIndex(of: "/") ?? folder.startIndex)])
-        }
-        if let baseDirectory = directory(ofKubeconfig: getenv("KUBECONFIG").map { String(cString: $0) } ?? "") {
-            return try Layout(baseDirectory: baseDirectory)
+    package static func current() throws -> Layout {
+        if let folder = enclosingDirectory() ?? directory(ofKubeconfig: environmentVariable("KUBECONFIG") ?? "") {
+            return try Layout(baseDirectory: folder)
         }
         throw CommandFailure(
             "no development cluster here: run this where 'tern up' or 'make up' was run, or after '. .tern/env'")
     }
 
+    /// The cluster that `tern up` has made for the current directory, or that `. .tern/env` chose; nil if there is none.
+    package static func existing() throws -> Layout? {
+        let folders = [enclosingDirectory(), directory(ofKubeconfig: environmentVariable("KUBECONFIG") ?? "")]
+        return try folders.compactMap(\.self).map { try Layout(baseDirectory: $0) }.first { Files.exists($0.portFile) }
+    }
+
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
     static func forUp() throws -> Layout {
         do { return try current() } catch is CommandFailure { return try Layout(baseDirectory: currentDirectory()) }
+    }
+
+    private static func enclosingDirectory() -> String? {
+        var folder = currentDirectory()
+        while !folder.isEmpty {
+            if [".tern", "Package.swift"].contains(where: { Files.status("\(folder)/\($0)") != nil }) { return folder }
+            folder = String(folder[..<(folder.lastIndex(of: "/") ?? folder.startIndex)])
+        }
+        return nil
     }
 
     /// Throws if the cluster cannot have its files in its directory.
@@ -195,7 +204,7 @@ struct Layout {
     }
 
     /// Returns the cluster's directory for a path of the form `<directory>/.tern/kubeconfig`; otherwise nil.
-    static func directory(ofKubeconfig path: String) -> String? {
+    package static func directory(ofKubeconfig path: String) -> String? {
         let suffix = "/.tern/kubeconfig"
         guard path.hasPrefix("/"), path.hasSuffix(suffix), Files.exists(path) else { return nil }
         return String(path.dropLast(suffix.count))

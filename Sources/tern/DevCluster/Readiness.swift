@@ -3,14 +3,14 @@
 import API
 import APIClient
 import Health
-import Logging
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
 import Objects
-import System
+import Polling
+import Program
 
 struct Readiness {
     private static let firstVerdictSeconds: Int = 3
@@ -21,23 +21,22 @@ struct Readiness {
     var port: Int
 
     /// A client of the cluster through the gateway, as administrator.
-    func client() throws -> RESTClient { try client(of: "127.0.0.1:\(port)", on: .singleton) }
+    func client() throws -> RESTClient { try client(of: ["127.0.0.1:\(port)"], on: .singleton) }
 
     private func client(
-        of server: String, on group: MultiThreadedEventLoopGroup, timeout: TimeAmount? = nil
+        of servers: [String], on group: MultiThreadedEventLoopGroup, timeout: TimeAmount? = nil
     ) throws -> RESTClient {
         let identity = try AdministratorFiles(layout).identity()
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"), identity: identity)
-        var logger = Logger(label: "tern.up", factory: { StreamLogHandler.standardError(label: $0) })
-        logger.logLevel = .error
-        var configuration = RESTClientConfiguration(servers: ["https://\(server)"], tls: tls)
+        var configuration = RESTClientConfiguration(servers: servers.map { "https://\($0)" }, tls: tls)
         if let timeout { configuration.timeout = timeout }
-        return try RESTClient(configuration, group: group, logger: logger)
+        return try RESTClient(configuration, group: group, logger: .command)
     }
 
     func waitForMasters(seconds: Int) async throws {
         let client = try client()
-        try await wait(seconds, "the masters are not ready; see \(layout.logs)/m1.log") {
+        try await wait(seconds, until: "the masters are ready", "the masters are not ready; see \(layout.logs)/m1.log")
+        {
             let response = try await client.raw("GET", "/readyz")
             return response.status == 200
         }
@@ -53,10 +52,12 @@ struct Readiness {
         else { throw CommandFailure("\(namespace) cannot be entered") }
         var troubles: [String] = []
         for host in members {
-            let client = try client(of: "\(host.address.bracketed):\(layout.apiPort)", on: group, timeout: .seconds(5))
+            let client = try client(
+                of: ["\(host.address.bracketed):\(layout.apiPort)"], on: group, timeout: .seconds(5))
             do {
                 try await wait(
-                    min(seconds, Self.laggardSecondsMax), "\(host.name) is not ready; see \(layout.log(host.name))"
+                    min(seconds, Self.laggardSecondsMax), until: "\(host.name) is ready",
+                    "\(host.name) is not ready; see \(layout.log(host.name))"
                 ) {
                     try await client.raw("GET", "/readyz").status == 200
                 }
@@ -70,7 +71,7 @@ struct Readiness {
     private func members(seconds: Int) async throws -> [Host] {
         let client = try client()
         var members: [JSON] = []
-        try await wait(seconds, "the masters do not tell their members") {
+        try await wait(seconds, until: "the masters tell their members", "the masters do not tell their members") {
             let response = try await client.raw("GET", "/tern/status")
             members = try JSON.parse(Array(response.body.readableBytesView))[list: "members"]
             return response.status == 200
@@ -86,7 +87,10 @@ struct Readiness {
     func waitForNodes(_ hosts: [Host], since waitStart: WallTime, seconds: Int) async throws {
         let client = try client()
         let startTimes = hosts.map { HostProcess(layout: layout, host: $0).startedAt ?? waitStart }
-        try await wait(seconds, "not all nodes are ready; see kubectl describe nodes and \(layout.logs)/w1.log") {
+        try await wait(
+            seconds, until: "the nodes are ready",
+            "not all nodes are ready; see kubectl describe nodes and \(layout.logs)/w1.log"
+        ) {
             let nodes = try await client.list(.nodes, namespace: nil, ListOptions()).items
             for (host, startTime) in zip(hosts, startTimes) {
                 guard let node = nodes.first(where: { $0.name == host.name }),
@@ -100,6 +104,25 @@ struct Readiness {
         await client.shutdown()
     }
 
+    /// Waits until a host whose program was restarted at `restartedAt` is ready. A worker must have reported since its
+    /// process started, so that reports of the old one do not count. The caller is inside the switch's network.
+    func waitForReturn(
+        of host: Host, since restartedAt: WallTime, processStartedAt: WallTime, seconds: Int
+    ) async throws {
+        let hosts: [Host] = host.role == .master ? [host] : layout.masters
+        let client = try client(of: hosts.map { "\($0.address.bracketed):\(layout.apiPort)" }, on: .singleton)
+        try await wait(
+            seconds, until: "\(host.name) is ready", "\(host.name) is not ready again; see \(layout.log(host.name))"
+        ) {
+            guard host.role == .worker else { return try await client.raw("GET", "/readyz").status == 200 }
+            return NodeReadiness.isReady(
+                try await client.get(.nodes, namespace: nil, name: host.name),
+                reports: try await client.reportTimes(of: host.name), since: restartedAt,
+                processStartedAt: processStartedAt)
+        }
+        await client.shutdown()
+    }
+
     /// Accepts what a development cluster lacks on purpose. A list that exists is the user's, and stays as it is.
     func acceptDeliberateFindings(seconds: Int) async throws {
         var accepted = AcceptedFindings()
@@ -107,7 +130,7 @@ struct Readiness {
         if layout.masters.count == 1 { accepted.accept(.singleMaster) }
         let client = try client()
         // The leader may not have created the namespace yet.
-        try await wait(seconds, "the accepted findings cannot be stored") {
+        try await wait(seconds, until: "the default objects exist", "the accepted findings cannot be stored") {
             do throws(StatusError) {
                 _ = try await client.create(.configMaps, namespace: AcceptedFindings.namespace, accepted.configMap)
             } catch { if !error.isAlreadyExists { throw error } }
@@ -122,7 +145,7 @@ struct Readiness {
         defer { Task { await client.shutdown() } }
         var verdict: Verdict?
         do {
-            try await wait(Self.firstVerdictSeconds, "no verdict") {
+            try await wait(Self.firstVerdictSeconds, until: "there is a verdict", "no verdict") {
                 let response = try await client.raw("GET", "\(Verdict.path)?format=json")
                 verdict = Verdict(try JSON.parse(Array(response.body.readableBytesView)))
                 return verdict?.isMissing == false
@@ -131,19 +154,16 @@ struct Readiness {
         return verdict
     }
 
-    /// Polls `isDone` for up to `seconds`. On timeout, throws `timeoutMessage` with the last error.
-    private func wait(_ seconds: Int, _ timeoutMessage: String, _ isDone: () async throws -> Bool) async throws {
-        let deadline = monotonicMilliseconds() + seconds * 1000
+    /// Asks `isDone` for up to `seconds`. Then it throws `timeoutMessage` with the last error.
+    private func wait(
+        _ seconds: Int, until condition: String, _ timeoutMessage: String, _ isDone: () async throws -> Bool
+    ) async throws {
         var lastError = ""
-        while monotonicMilliseconds() < deadline {
-            do {
-                if try await isDone() { return }
-            } catch {
-                lastError = ": \(error)"
-            }
-            try await Task.sleep(for: .milliseconds(25))
+        let isInTime = try await Wait(seconds: seconds, every: .milliseconds(25)).showing(condition).until {
+            do { return try await isDone() } catch { lastError = ": \(error)" }
+            return false
         }
-        throw CommandFailure(timeoutMessage + lastError)
+        guard isInTime else { throw CommandFailure(timeoutMessage + lastError) }
     }
 }
 

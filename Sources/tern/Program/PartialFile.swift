@@ -4,12 +4,12 @@ import Glibc
 import System
 
 /// A file that gets its name when it is complete.
-final class PartialFile {
+package final class PartialFile {
     private let path: String
     private let descriptor: Int32
     private var isFinished = false
 
-    init(_ path: String) throws {
+    package init(_ path: String) throws {
         self.path = path
         descriptor = open(path + ".part", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw CommandFailure("\(path).part: \(String(cString: strerror(errno)))") }
@@ -20,13 +20,13 @@ final class PartialFile {
         if !isFinished { unlink(path + ".part") }
     }
 
-    static func write(_ path: String, _ body: (Int32) throws -> Void) throws {
+    package static func write(_ path: String, _ body: (Int32) throws -> Void) throws {
         let file = try PartialFile(path)
         try body(file.descriptor)
         try file.finish()
     }
 
-    func append(_ bytes: [UInt8]) throws {
+    package func append(_ bytes: [UInt8]) throws {
         var written = 0
         while written < bytes.count {
             let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
@@ -36,7 +36,7 @@ final class PartialFile {
         }
     }
 
-    func finish() throws {
+    package func finish() throws {
         try Files.renameDurably(path + ".part", as: path)
         isFinished = true
     }

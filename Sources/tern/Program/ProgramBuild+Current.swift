@@ -4,13 +4,13 @@ import CBuild
 
 extension ProgramBuild {
     /// The build of this program; nil if it was built without `make`, or from a tree without git.
-    static let current = ProgramBuild(stamp: String(cString: tern_build_stamp()))
+    package static let current = ProgramBuild(stamp: String(cString: tern_linked_build_stamp()))
 
-    enum Kind: String { case quick, release }
+    package enum Kind: String { case quick, release }
 
     #if DEBUG
-        static let kind: Kind = .quick
+        package static let kind: Kind = .quick
     #else
-        static let kind: Kind = .release
+        package static let kind: Kind = .release
     #endif
 }

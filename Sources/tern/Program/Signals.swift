@@ -3,7 +3,7 @@
 import Glibc
 import Synchronization
 
-enum Signals {
+package enum Signals {
     /// Counts signals that arrived; `sem_post` is one of the few functions that a handler may call. Never freed.
     nonisolated(unsafe) private static let semaphore: UnsafeMutablePointer<sem_t> = {
         let pointer = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
@@ -18,7 +18,7 @@ enum Signals {
     /// `exitsImmediately`, the signals still end the process until `wait` or `installHandlers()` is called. That suits
     /// a start that may wait long for other members. The handler exits explicitly, because a container's pid 1 has no
     /// default signal actions.
-    static func installHandlers(exitsImmediately: Bool = false) {
+    package static func installHandlers(exitsImmediately: Bool = false) {
         // Creates the semaphore before a handler needs it.
         _ = semaphore
         wakesWaiter.store(!exitsImmediately, ordering: .sequentiallyConsistent)
@@ -32,13 +32,13 @@ enum Signals {
     }
 
     /// For loops that cannot wait.
-    static var haveArrived: Bool {
+    package static var haveArrived: Bool {
         var count: Int32 = 0
         return sem_getvalue(semaphore, &count) == 0 && count > 0
     }
 
     /// Waits until SIGTERM or SIGINT arrives.
-    static func wait() async {
+    package static func wait() async {
         wakesWaiter.store(true, ordering: .sequentiallyConsistent)
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             var thread = pthread_t()
@@ -55,8 +55,9 @@ enum Signals {
     }
 
     /// Runs `work`, and cancels it at the first signal, so that it can clean up. A second signal ends the process.
-    static func cancelling<Value: Sendable>(_ work: @escaping @Sendable () async throws -> Value) async throws -> Value
-    {
+    package static func cancelling<Value: Sendable>(
+        _ work: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
         installHandlers()
         let task = Task { try await work() }
         Task {

@@ -3,7 +3,7 @@
 import CLinux
 import Glibc
 
-enum SystemdNotifier {
+package enum SystemdNotifier {
     private static let variableName = "NOTIFY_SOCKET"
     private static let sendTimeoutSeconds = 5
 
@@ -16,17 +16,17 @@ enum SystemdNotifier {
     }()
 
     /// Reads and removes the variable. Call it before other programs are started.
-    static func prepare() { _ = socketName }
+    package static func prepare() { _ = socketName }
 
     /// Reports readiness. A service that only waits for other machines counts as ready, so that starting machines one
     /// after the other does not block.
-    static func ready(_ status: String) { send("READY=1\nSTATUS=\(status)") }
+    package static func ready(_ status: String) { send("READY=1\nSTATUS=\(status)") }
 
     /// Reports that the service is stopping. The process must then exit, or systemd kills it after the stop timeout.
-    static func stopping() { send("STOPPING=1") }
+    package static func stopping() { send("STOPPING=1") }
 
     /// Restores the environment variable, for a program that replaces this one in the same process.
-    static func prepareReplacement() { if let socketName { setenv(variableName, socketName, 1) } }
+    package static func prepareReplacement() { if let socketName { setenv(variableName, socketName, 1) } }
 
     private static func send(_ text: String) {
         guard let socketName else { return }

@@ -1,5 +1,4 @@
 // The hidden command behind the scripts of `tern test assets`: envtest's etcd, or its kube-apiserver.
-import API
 import ArgumentParser
 import CLinux
 import Envtest
@@ -10,20 +9,23 @@ import Master
 import MasterSetup
 import NIOPosix
 import NetPKI
+import Program
 import System
 
 extension AssetFolder.Program: ExpressibleByArgument {}
 
-struct EnvtestCommand: AsyncParsableCommand {
-    static let name: String = "envtest"
-    static let configuration: CommandConfiguration = CommandConfiguration(
+package struct EnvtestCommand: AsyncParsableCommand {
+    package static let name: String = "envtest"
+    package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: name, abstract: "Run in place of a program that envtest starts.", shouldDisplay: false)
 
     @Option(help: "A word of 'tern test assets --controllers'; may be repeated.") var controller: [String] = []
     @Argument(help: "The program.") var program: AssetFolder.Program
     @Argument(parsing: .postTerminator, help: "The program's flags.") var flags: [String] = []
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         switch program {
         case .etcd:

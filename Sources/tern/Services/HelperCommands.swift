@@ -1,22 +1,25 @@
 // The hidden commands that other parts start: the holder of the API's address, the fencing guard, a drill's canary.
-import API
 import ArgumentParser
 import Drill
 import Glibc
 import Logging
+import Machine
 import NIOCore
 import NIOPosix
 import NetHTTP
+import Program
 import Supervision
 import System
 
-struct AddressCommand: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+package struct AddressCommand: ParsableCommand {
+    package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "address", abstract: "Hold the API's address when it is this master's turn.", shouldDisplay: false)
 
     @Option(help: "The master's $RUNTIME_DIRECTORY.") var directory: String = "/run/tern-master"
 
-    func run() throws {
+    package init() {}
+
+    package func run() throws {
         Signals.installHandlers()
         UrgentLoop.raiseThreadPriority()
         var service: AddressService = AddressService(directory: directory)
@@ -24,13 +27,15 @@ struct AddressCommand: ParsableCommand {
     }
 }
 
-struct GuardCommand: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+package struct GuardCommand: ParsableCommand {
+    package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "guard", abstract: "Stop fenced pods that have no permit.", shouldDisplay: false)
 
     @Argument var watchdog: String
 
-    func run() throws {
+    package init() {}
+
+    package func run() throws {
         Signals.installHandlers()
         UrgentLoop.raiseThreadPriority(toNiceness: -20)
         let logger: Logger = Logger(label: "tern.guard") { StreamLogHandler.standardError(label: $0) }
@@ -43,11 +48,13 @@ struct GuardCommand: ParsableCommand {
     }
 }
 
-struct CanaryCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+package struct CanaryCommand: AsyncParsableCommand {
+    package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "canary", abstract: "Answer and ask the Service of a drill.", shouldDisplay: false)
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         let group: MultiThreadedEventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         _ = try await ServerBootstrap(group: group).childChannelInitializer { $0.close() }

@@ -6,6 +6,7 @@ import KVCore
 import KVReplica
 import Logging
 import NIOCore
+import Program
 import Raft
 import System
 

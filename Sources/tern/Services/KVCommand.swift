@@ -12,11 +12,10 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetPKI
-import Raft
-import System
+import Program
 
-struct KVCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct KVCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "kv",
         abstract: "Run one member of the replicated store, with etcd's flags and etcd's v3 interface.",
         discussion: """
@@ -51,19 +50,7 @@ struct KVCommand: AsyncParsableCommand {
     var initialClusterState = "new"
     @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "etcd-cluster"
-    @Option(help: "Path to the TLS certificate served to clients.") var certFile: String?
-    @Option(help: "The key of --cert-file.") var keyFile: String?
-    @Option(help: "CA file for client certificates; if set, they are required.") var trustedCaFile: String?
-    @Flag(help: "Require a client certificate.") var clientCertAuth = false
     @Option(help: "Seconds after which an unused auth token expires.") var authTokenTtl: UInt32 = 300
-    @Option(help: "Path to the peer TLS certificate.") var peerCertFile: String?
-    @Option(help: "The key of --peer-cert-file.") var peerKeyFile: String?
-    @Option(help: "CA file for verifying peer certificates.") var peerTrustedCaFile: String?
-    @Flag(help: "Require peer certificates; always on with TLS.") var peerClientCertAuth = false
-    @Option(help: "Comma-separated common names; a peer certificate must have one of them. [default: any]")
-    var peerCertAllowedCn: String?
-    @Option(help: "Comma-separated hosts; a peer certificate must be valid for one of them. [default: any]")
-    var peerCertAllowedHostname: String?
     @Option(help: "Reject writes when the current state exceeds this many bytes. 0: 2 GiB; negative: no limit.")
     var quotaBackendBytes: Int64 = 0
     @Option(
@@ -91,11 +78,6 @@ struct KVCommand: AsyncParsableCommand {
     @Option(help: "Maximum write request size in bytes.") var maxRequestBytes = EtcdConfiguration.requestBytesMax
     @Option(help: "Maximum concurrent streams per connection.")
     var maxConcurrentStreams = UInt32(EtcdConfiguration.streamsMax)
-    @Option(help: "Minimum TLS version for clients and peers: TLS1.2 or TLS1.3. [default: TLS1.2]")
-    var tlsMinVersion: String?
-    @Option(help: "Maximum TLS version: TLS1.2 or TLS1.3. [default: TLS1.3]") var tlsMaxVersion: String?
-    @Option(help: "Comma-separated TLS 1.2 cipher suites. [default: all with forward secrecy]")
-    var cipherSuites: String?
     @Flag(
         help: """
             The leader answers linearizable reads without contacting a quorum while it holds a lease. Set it on every \
@@ -103,9 +85,12 @@ struct KVCommand: AsyncParsableCommand {
             Failover takes 0.15 s or more instead of 0.02 s.
             """)
     var leaseReads = false
+    @OptionGroup(title: "TLS") var security: StoreTLSArguments
     @OptionGroup var log: LogArguments
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         tern_tune_allocator()
@@ -197,12 +182,12 @@ struct KVCommand: AsyncParsableCommand {
         var users = EtcdUserSettings()
         users.tokenSeconds = Int64(authTokenTtl)
         // As in etcd, the common name of a client certificate then counts as the user's name.
-        users.trustsCommonNames = clientCertAuth
+        users.trustsCommonNames = security.clientCertAuth
         return users
     }
 
     private func tlsRules() throws -> TLSRules {
-        try TLSRules(minimum: tlsMinVersion, maximum: tlsMaxVersion, suites: cipherSuites)
+        try TLSRules(minimum: security.tlsMinVersion, maximum: security.tlsMaxVersion, suites: security.cipherSuites)
     }
 
     private func measuresCalls() throws -> Bool {
@@ -253,25 +238,29 @@ struct KVCommand: AsyncParsableCommand {
     }
 
     private func clientTLS() throws -> ServerTLS {
-        guard let certFile, let keyFile else {
+        guard let certFile = security.certFile, let keyFile = security.keyFile else {
             throw ValidationError("https for clients needs --cert-file and --key-file")
         }
         let identity = try TLSIdentity(
             certificatePEM: try PrivateFile.read(certFile), keyPEM: try PrivateFile.read(keyFile))
-        let authority = try trustedCaFile.map { (path) throws(PKIError) in try PrivateFile.read(path) }
-        if clientCertAuth && authority == nil { throw ValidationError("--client-cert-auth needs --trusted-ca-file") }
+        let authority = try security.trustedCaFile.map { (path) throws(PKIError) in try PrivateFile.read(path) }
+        if security.clientCertAuth && authority == nil {
+            throw ValidationError("--client-cert-auth needs --trusted-ca-file")
+        }
         return try ServerTLS(
             identity: identity, clientCAPEM: authority, policy: authority == nil ? nil : .required,
             rules: try tlsRules())
     }
 
     func peerTLS(isSecure: Bool) throws -> PeerTLS? {
-        let names = try AllowedNames(commonNames: peerCertAllowedCn, hosts: peerCertAllowedHostname)
+        let names = try AllowedNames(commonNames: security.peerCertAllowedCn, hosts: security.peerCertAllowedHostname)
         guard isSecure else {
             guard names.isEmpty else { throw ValidationError("--peer-cert-allowed-*: requires https peer URLs") }
             return nil
         }
-        guard let peerCertFile, let peerKeyFile, let peerTrustedCaFile else {
+        guard let peerCertFile = security.peerCertFile, let peerKeyFile = security.peerKeyFile,
+            let peerTrustedCaFile = security.peerTrustedCaFile
+        else {
             throw ValidationError(
                 "https for members needs --peer-cert-file, --peer-key-file and --peer-trusted-ca-file")
         }

@@ -1,15 +1,17 @@
 // `tern master`: runs one master of a cluster in the foreground. It translates the flags into a `MasterConfiguration`,
 // starts the `MasterNode`, and stops it on SIGTERM or SIGINT.
-import Identity
-import KVReplica
 import API
 import Access
+import Admin
 import Admission
 import ArgumentParser
 import CLinux
 import Glibc
+import Identity
+import KVReplica
 import LocalHosts
 import Logging
+import Machine
 import Master
 import MasterSetup
 import Monitoring
@@ -18,36 +20,12 @@ import NIOPosix
 import NetHTTP
 import Network
 import NodeSetup
-import Objects
 import Operations
-import ProcessLog
+import Program
 import System
 
-struct LogArguments: ParsableArguments {
-    @Option(help: "The log level: trace, debug, info, notice, warning, error or critical.")
-    var logLevel = "info"
-
-    /// A logger at the chosen level. `buffer`, if given, also keeps the most recent lines in memory.
-    func logger(_ label: String, buffer: LogBuffer? = nil) throws -> Logger {
-        guard let level = Logger.Level(rawValue: logLevel) else {
-            throw ValidationError("no such log level: \(logLevel)")
-        }
-        // Log lines that are written for a request contain its ID.
-        let auditIDProvider = Logger.MetadataProvider {
-            RequestScope.auditID.map { ["audit-id": "\($0.prefix(64))"] } ?? [:]
-        }
-        var logger = Logger(label: label) { label -> any LogHandler in
-            let output = StreamLogHandler.standardError(label: label, metadataProvider: auditIDProvider)
-            guard let buffer else { return output }
-            return MultiplexLogHandler([output, LogBufferHandler(buffer, metadataProvider: auditIDProvider)])
-        }
-        logger.logLevel = level
-        return logger
-    }
-}
-
-struct MasterCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct MasterCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "master", abstract: "Run a master: replicated store, API server, scheduler, controllers.")
     @Option(help: "This master's name, as in --initial-cluster.")
     var name: String
@@ -84,39 +62,13 @@ struct MasterCommand: AsyncParsableCommand {
     @Flag(help: "For repairs: run no controllers, scheduler, webhooks or policies, and let etcdctl delete objects.")
     var safeMode: Bool = false
     @Option(help: "How long a controller or the scheduler may stand still before the master restarts; 0: for ever.")
-    var stallTimeout: DurationArgument = DurationArgument(seconds: 60)
-    @Option(
-        help:
-            """
-            The CIDR range for Service IPs, the same on every master; for dual-stack, one per family: A,B.
-            """
-    )
-    var serviceClusterIpRange = "10.96.0.0/16"
-    @Option(help: "The IP address of the Service named 'kubernetes'. [default: the first address of the Service range]")
-    var serviceAddress: String?
-    @Option(
-        help: """
-            The IP address of the Service named 'kube-dns'; for dual-stack, one per family: A,B. [default: the tenth \
-            address of the Service range]
-            """)
-    var clusterDns: String?
-    @Option(help: "The cluster's DNS domain.")
-    var clusterDomain = "cluster.local"
-    @Option(help: "The CIDR range for pod IPs; for dual-stack, one per family: A,B.")
-    var clusterCidr = "10.244.0.0/16"
-    @Option(help: "Mask size of a node's pod CIDR in single-stack clusters. [default: 24, for IPv6 64]")
-    var nodeCidrMaskSize: Int?
-    @Option(name: .customLong("node-cidr-mask-size-ipv4"), help: "Node IPv4 CIDR mask size. [default: 24]")
-    var nodeCidrMaskSizeV4: Int?
-    @Option(name: .customLong("node-cidr-mask-size-ipv6"), help: "Node IPv6 CIDR mask size. [default: 64]")
-    var nodeCidrMaskSizeV6: Int?
-    @OptionGroup var podNetwork: NetworkArguments
-    @OptionGroup var podLimits: PodLimitArguments
-    @Option(help: "The node ports of Services, the same on every master.")
-    var serviceNodePortRange = PortRangeArgument(30000...32767)
+    var stallTimeout: TimeLength = TimeLength(seconds: 60)
+    @OptionGroup(title: "Network") var ranges: ClusterNetworkArguments
+    @OptionGroup(title: "Network") var podNetwork: NetworkArguments
+    @OptionGroup(title: "Pods") var podLimits: PodLimitArguments
     @Option(help: "How long Events are kept: 24h, or seconds.")
-    var eventTtl = DurationArgument(seconds: 3600)
-    @OptionGroup var controllers: ControllerArguments
+    var eventTtl = TimeLength(seconds: 3600)
+    @OptionGroup(title: "Controller") var controllers: ControllerArguments
     @Option(
         help: """
             Seconds that pods tolerate a node that is not ready, unless they say otherwise. [default: 10 for replicas \
@@ -141,11 +93,6 @@ struct MasterCommand: AsyncParsableCommand {
     var quotaBackendBytes: Int64?
     @Option(help: "An AdmissionConfiguration as kube-apiserver reads it, for Pod Security and EventRateLimit.")
     var admissionControlConfigFile: String?
-    @Option(help: "none, or static: load balancers get addresses from --load-balancer-addresses.")
-    var cloudProvider = CloudProviderName.none
-    @Option(
-        help: "With --cloud-provider static: free addresses of the workers' network, as a-b, CIDRs or single ones.")
-    var loadBalancerAddresses = ""
     @Flag(
         help: """
             Also run a worker on this machine, as a separate process. For masters started by hand; if systemd runs the \
@@ -158,28 +105,28 @@ struct MasterCommand: AsyncParsableCommand {
     @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
     var drills: Bool = true
 
-    @OptionGroup var admission: AdmissionArguments
-    @OptionGroup var access: AccessArguments
-    @OptionGroup var serviceAccounts: ServiceAccountArguments
-    @OptionGroup var encryption: EncryptionArguments
-    @OptionGroup var tls: TLSArguments
-    @OptionGroup var certificates: CertificateArguments
-    @OptionGroup var tracing: TracingArguments
-    @OptionGroup var log: LogArguments
+    @OptionGroup(title: "Admission") var admission: AdmissionArguments
+    @OptionGroup(title: "Access") var access: AccessArguments
+    @OptionGroup(title: "Service account") var serviceAccounts: ServiceAccountArguments
+    @OptionGroup(title: "Encryption") var encryption: EncryptionArguments
+    @OptionGroup(title: "TLS") var tls: TLSArguments
+    @OptionGroup(title: "TLS") var certificates: CertificateArguments
+    @OptionGroup(title: "Log and trace") var tracing: TracingArguments
+    @OptionGroup(title: "Log and trace") var log: LogArguments
 
     enum CloudProviderName: String, ExpressibleByArgument, CaseIterable { case none, `static` }
 
     /// Refuses the flags of Kubernetes' programs that Tern does not have, each with what to do instead.
-    static func refuseKubernetesFlags(_ arguments: [String]) throws {
+    package static func refuseKubernetesFlags(_ arguments: [String]) throws {
         let advice: [String] = KubernetesFlags.advice(for: arguments)
         guard advice.isEmpty else { throw CommandFailure(advice.joined(separator: "\n")) }
     }
 
-    func validate() throws {
+    package func validate() throws {
         guard (1...Int(Int32.max)).contains(eventTtl.seconds) else {
             throw ValidationError("--event-ttl must be from 1s to 68 years")
         }
-        guard cloudProvider != .static || !loadBalancerAddresses.isEmpty else {
+        guard ranges.cloudProvider != .static || !ranges.loadBalancerAddresses.isEmpty else {
             throw ValidationError("--cloud-provider static needs --load-balancer-addresses")
         }
         guard quotaBackendBytes ?? .max >= 1 << 20 else {
@@ -200,9 +147,10 @@ struct MasterCommand: AsyncParsableCommand {
     private func network() throws -> ClusterNetwork {
         do {
             let network = try ClusterNetwork(
-                services: serviceClusterIpRange, pods: clusterCidr,
-                prefixes: .init(any: nodeCidrMaskSize, v4: nodeCidrMaskSizeV4, v6: nodeCidrMaskSizeV6),
-                serviceAddress: serviceAddress, dnsAddresses: clusterDns)
+                services: ranges.serviceClusterIpRange, pods: ranges.clusterCidr,
+                prefixes: .init(
+                    any: ranges.nodeCidrMaskSize, v4: ranges.nodeCidrMaskSizeV4, v6: ranges.nodeCidrMaskSizeV6),
+                serviceAddress: ranges.serviceAddress, dnsAddresses: ranges.clusterDns)
             try network.check(advertised: advertiseAddress)
             return network
         } catch { throw ValidationError("\(error)") }
@@ -224,7 +172,7 @@ struct MasterCommand: AsyncParsableCommand {
         var cluster = configuration.clusterSettings
         cluster.masters = members.map { "\($0.host.bracketed):\(securePort)" }
         let directory = "\(dataDir)/worker"
-        let baseFlags = MasterWorker.flags(
+        let baseFlags = WorkerService.flags(
             name: try NodeName.normalized(name), address: advertiseAddress, directory: directory, cluster: cluster)
         let extraFlags = workerOptions.split(separator: " ").map(String.init)
         return try MasterWorker(
@@ -265,7 +213,7 @@ struct MasterCommand: AsyncParsableCommand {
         return (members, own)
     }
 
-    var issuers: [String] { serviceAccounts.ownIssuers(domain: clusterDomain) }
+    var issuers: [String] { serviceAccounts.ownIssuers(domain: ranges.clusterDomain) }
 
     /// Applies the flags that describe the cluster, and reads the files that they name.
     private func applySettings(to configuration: inout MasterConfiguration, _ logger: Logger) throws {
@@ -273,8 +221,8 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.use(network)
         // With IPv6, listens on `::`, which accepts IPv4 connections too.
         configuration.listenHost = bindAddress ?? (network.hasIPv6 ? "::" : "0.0.0.0")
-        configuration.clusterDomain = clusterDomain
-        configuration.nodePorts = serviceNodePortRange.ports
+        configuration.clusterDomain = ranges.clusterDomain
+        configuration.nodePorts = ranges.serviceNodePortRange.ports
         configuration.eventSeconds = Int64(eventTtl.seconds)
         podNetwork.apply(to: &configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
@@ -295,8 +243,8 @@ struct MasterCommand: AsyncParsableCommand {
         try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
         try certificates.apply(to: &configuration.access)
         configuration.tlsRules = try tls.rules()
-        if cloudProvider == .static {
-            configuration.cloudAddresses = loadBalancerAddresses.split(separator: ",").map(String.init)
+        if ranges.cloudProvider == .static {
+            configuration.cloudAddresses = ranges.loadBalancerAddresses.split(separator: ",").map(String.init)
         }
     }
 
@@ -364,8 +312,10 @@ struct MasterCommand: AsyncParsableCommand {
         return configuration
     }
 
+    package init() {}
+
     /// Runs the master until a signal arrives.
-    func run() async throws {
+    package func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         tern_tune_allocator()

@@ -1,19 +1,22 @@
 // `tern worker` and `tern gateway`: one worker of a cluster, and the development cluster's gateway, in the foreground.
 import API
 import ArgumentParser
+import DevCluster
 import Glibc
 import Logging
+import Machine
 import NIOPosix
 import NetBalancer
 import Network
 import NodeSetup
 import NodeTrials
 import Operations
+import Program
 import System
 import Worker
 
-struct WorkerCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct WorkerCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "worker", abstract: "Run a worker: kubelet, proxy, overlay network, DNS.")
     @Option(help: "The node's name; it is converted to lower case.")
     var name: String
@@ -58,44 +61,14 @@ struct WorkerCommand: AsyncParsableCommand {
     var identityDir: String?
     @Option(help: "A container runtime's socket; without one the worker runs a containerd of its own.")
     var containerRuntimeEndpoint: String?
-    @Option(help: "The IP address of the Service named 'kubernetes'.")
-    var serviceAddress = "10.96.0.1"
-    @Option(help: "The IP address of the Service named 'kube-dns'; for dual-stack, one per family: A,B.")
-    var clusterDns = "10.96.0.10"
-    @Option(help: "DNS servers that new pods use instead of the worker's own, such as a Service of CoreDNS: A,B.")
-    var podDns: String?
-    @Option(help: "The cluster's DNS domain.")
-    var clusterDomain = "cluster.local"
-    @Option(help: "The range of pod addresses, or one of each family, A,B.")
-    var clusterCidr = "10.244.0.0/16"
     @Option(
         help: """
             Kernel parameters that pods may set in addition to the safe ones: \
             net.ipv6.conf.all.disable_ipv6,net.core.*
             """)
     var allowedUnsafeSysctls: String?
-    @OptionGroup var podNetwork: NetworkArguments
-    @Option(
-        help: """
-            The VXLAN network identifier (VNI) of this worker's tunnel. Set it if another network on this machine, \
-            such as Flannel, needs VNI 1. If it is not 1, workers whose release lacks this flag cannot reach this \
-            worker's pods. [default: 1, or a free one if 1 is taken]
-            """
-    )
-    var overlayVni: UInt32?
-    @Option(help: "Source addresses of other nodes' packets, if a router translates them (NAT): A,B or ranges.")
-    var overlaySources = ""
-    @Flag(
-        inversion: .prefixedNo,
-        help:
-            """
-            Answer on this machine's networks (ARP, neighbour discovery) for the addresses that the masters give to \
-            load balancers.
-            """
-    )
-    var announceLoadBalancers = true
-    @Option(help: "The address at which port 10249 serves the proxy's metrics, without credentials; 0.0.0.0: all.")
-    var metricsBindAddress: String = "127.0.0.1"
+    @OptionGroup(title: "Network") var net: WorkerNetworkArguments
+    @OptionGroup(title: "Network") var podNetwork: NetworkArguments
     @Option(help: "Seconds after which the node's lease expires; at least four times the time between renewals.")
     var nodeLeaseDurationSeconds = 8
     @Option(
@@ -121,10 +94,10 @@ struct WorkerCommand: AsyncParsableCommand {
             """
     )
     var reservedCpus: String?
-    @OptionGroup var node: NodeArguments
-    @OptionGroup var topology: TopologyArguments
-    @OptionGroup var podLimits: PodLimitArguments
-    @OptionGroup var cgroups: CgroupArguments
+    @OptionGroup(title: "Node") var node: NodeArguments
+    @OptionGroup(title: "Resource") var topology: TopologyArguments
+    @OptionGroup(title: "Resource") var podLimits: PodLimitArguments
+    @OptionGroup(title: "Resource") var cgroups: CgroupArguments
     @Option(help: "Maximum number of parallel image pulls; unlimited if not set.")
     var maxParallelImagePulls: Int?
     @Option(
@@ -143,11 +116,6 @@ struct WorkerCommand: AsyncParsableCommand {
     var podManifestPath: String?
     @Option(help: "A URL that serves static pod manifests.")
     var manifestUrl: String?
-    @Flag(
-        inversion: .prefixedNo,
-        help: "Add rules to this machine's firewalls so that they accept the pods' traffic."
-    )
-    var openFirewall = false
     @Option(
         help: """
             Run pods that select tern.local/fencing, and stop them when the node is cut off. This device, usually \
@@ -158,11 +126,13 @@ struct WorkerCommand: AsyncParsableCommand {
     @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
     var drills: Bool = true
 
-    @OptionGroup var tls: TLSArguments
-    @OptionGroup var tracing: TracingArguments
-    @OptionGroup var log: LogArguments
+    @OptionGroup(title: "TLS") var tls: TLSArguments
+    @OptionGroup(title: "Log and trace") var tracing: TracingArguments
+    @OptionGroup(title: "Log and trace") var log: LogArguments
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         ProcessMemory.limitMallocArenas()
@@ -245,7 +215,7 @@ struct WorkerCommand: AsyncParsableCommand {
 
     private func makeAddressDetector(towards master: Backend?) throws -> NodeAddressDetector {
         try Files.makeDirectory(dataDir, mode: 0o700)
-        let excludedRanges = [clusterCidr, serviceAddress, clusterDns].flatMap { $0.split(separator: ",") }
+        let excludedRanges = [net.clusterCidr, net.serviceAddress, net.clusterDns].flatMap { $0.split(separator: ",") }
         return NodeAddressDetector(
             file: "\(dataDir)/address", master: master,
             excludedRanges: excludedRanges.compactMap { text in CIDR(text) ?? IPAddress(text).map { CIDR($0) } })
@@ -254,7 +224,8 @@ struct WorkerCommand: AsyncParsableCommand {
     private func network(_ nodeIP: String) throws -> NodeNetwork {
         do {
             var network = try NodeNetwork(
-                nodeIP: nodeIP, clusterCIDR: clusterCidr, serviceAddress: serviceAddress, clusterDNS: clusterDns)
+                nodeIP: nodeIP, clusterCIDR: net.clusterCidr, serviceAddress: net.serviceAddress,
+                clusterDNS: net.clusterDns)
             try network.findAddresses()
             return network
         } catch let error as WorkerError {
@@ -263,8 +234,8 @@ struct WorkerCommand: AsyncParsableCommand {
     }
 
     private func applyNetworkFlags(to configuration: inout WorkerConfiguration) throws {
-        configuration.clusterDomain = clusterDomain
-        configuration.podNameServers = try podDns?.split(byte: ",", omittingEmptySubsequences: false).map { text in
+        configuration.clusterDomain = net.clusterDomain
+        configuration.podNameServers = try net.podDns?.split(byte: ",", omittingEmptySubsequences: false).map { text in
             guard let address = IPAddress(text) else {
                 throw ValidationError("--pod-dns has IP addresses, not '\(text)'")
             }
@@ -273,24 +244,25 @@ struct WorkerCommand: AsyncParsableCommand {
         configuration.overlay = try podNetwork.backend()
         configuration.enforcesPolicies = podNetwork.networkPolicy
         configuration.proxiesServices = podNetwork.proxy
-        if let overlayVni, OverlayPeer.tunnelNumber("\(overlayVni)") == nil {
+        if let overlayVni = net.overlayVni, OverlayPeer.tunnelNumber("\(overlayVni)") == nil {
             throw ValidationError("--overlay-vni is between 1 and 16777215, not \(overlayVni)")
         }
-        configuration.tunnelNumber = overlayVni
-        let sources = overlaySources.split(separator: ",").map { text in
+        configuration.tunnelNumber = net.overlayVni
+        let sources = net.overlaySources.split(separator: ",").map { text in
             CIDR(text) ?? IPAddress(text).map { CIDR($0) }
         }
         guard !sources.contains(nil) else {
-            throw ValidationError("--overlay-sources are addresses or ranges, not \(overlaySources)")
+            throw ValidationError("--overlay-sources are addresses or ranges, not \(net.overlaySources)")
         }
         configuration.tunnelSources = sources.compactMap(\.self)
-        configuration.announcesAddresses = announceLoadBalancers
-        guard let metricsAddress = IPAddress(metricsBindAddress) else {
-            throw ValidationError("--metrics-bind-address is an IP address without a port, not '\(metricsBindAddress)'")
+        configuration.announcesAddresses = net.announceLoadBalancers
+        guard let metricsAddress = IPAddress(net.metricsBindAddress) else {
+            throw ValidationError(
+                "--metrics-bind-address is an IP address without a port, not '\(net.metricsBindAddress)'")
         }
         configuration.proxyStatusHost = metricsAddress.description
         configuration.pullProxy = PullProxy(worker: { name in getenv(name).map { String(cString: $0) } })
-        configuration.opensFirewall = openFirewall
+        configuration.opensFirewall = net.openFirewall
     }
 
     /// Applies the flags for the container runtime, sysctls, the node Lease, eviction, taints, static pods and image
@@ -384,14 +356,16 @@ struct WorkerCommand: AsyncParsableCommand {
 }
 
 /// The hidden command with which `tern up` runs `GatewayServer`. `--clone` is the directory of the cluster.
-struct GatewayCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct GatewayCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "gateway", abstract: "The development cluster's gateway.", shouldDisplay: false)
     @Option var clone: String
     @Option var port: Int
     @OptionGroup var log: LogArguments
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         Signals.installHandlers()
         ProcessMemory.limitMallocArenas()
         ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)

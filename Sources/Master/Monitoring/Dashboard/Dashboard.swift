@@ -49,10 +49,11 @@ package struct Dashboard: MasterPages {
     // MARK: Masters
 
     /// The masters, each with the status that it reports itself, or null if it does not answer.
-    private func masters() async -> JSON {
+    /// `own` replaces this master's short status.
+    package func masters(own: JSON? = .none) async -> JSON {
         let status = replica.status
         var reports = await peers.query("/tern/status")
-        reports[status.name] = MasterStatus.json(status)
+        reports[status.name] = own ?? MasterStatus.json(status)
         let masters: [JSON] = peers.members.sorted { $0.name < $1.name }.map { member in
             [
                 "name": .string(member.name), "address": .string(member.host), "isLeader": .bool(member.isLeader),

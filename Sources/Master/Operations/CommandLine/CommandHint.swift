@@ -5,15 +5,16 @@ package enum CommandHint {
     private static let distanceMax = 2
     /// Commands of kubeadm, k3s and docker, with their equivalents here.
     private static let equivalents = [
-        "reset": "tern stop", "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
+        "reset": "tern remove", "health": "tern status", "completion": "tern --generate-completion-script bash",
+        "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
         "logs": "kubectl logs, journalctl -u tern-master or -u tern-worker", "kubectl": "kubectl",
         "images": "tern image list", "load": "tern image load", "certs": "tern keys", "etcd": "tern kv",
         "etcd-snapshot": "tern backup"
     ]
 
     /// The command that the user probably meant; nil if none is similar.
-    package static func suggestion(_ word: String, among names: [String]) -> String? {
-        if let equivalent = equivalents[word] { return equivalent }
+    package static func suggestion(_ word: String, among names: [String], below group: String = "tern") -> String? {
+        if group == "tern", let equivalent = equivalents[word] { return equivalent }
         let prefixMatch = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {
             $0.count < $1.count
         }
@@ -21,7 +22,9 @@ package enum CommandHint {
             $0.editDistance < $1.editDistance
         }
         let distanceMax = min(distanceMax, word.count / 2)
-        return (prefixMatch ?? nearest.flatMap { $0.editDistance <= distanceMax ? $0.name : nil }).map { "tern \($0)" }
+        return (prefixMatch ?? nearest.flatMap { $0.editDistance <= distanceMax ? $0.name : nil }).map {
+            "\(group) \($0)"
+        }
     }
 
     /// The Levenshtein distance: the number of letters to insert, remove or replace.

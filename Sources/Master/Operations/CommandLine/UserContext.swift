@@ -33,6 +33,8 @@ package struct UserContext: Sendable {
     package private(set) var namespace = "default"
     /// The settings of the user and the cluster that are present but not supported here.
     package private(set) var unread: [String] = []
+    /// The headers with which the user acts as another one.
+    package private(set) var impersonation: [(String, String)] = []
 
     /// Reads the context `name`, or the current one, from kubeconfigs. Relative paths in each file are resolved against
     /// its `folder`.
@@ -62,7 +64,10 @@ package struct UserContext: Sendable {
         // A context without a user connects without credentials.
         guard let name = context["user"]?.string, !name.isEmpty else { return }
         let (user, folder) = try entry("users", "user", name)
-        unread += Self.presentFields(["username", "password", "auth-provider", "as", "as-groups"], in: user)
+        unread += Self.presentFields(["username", "password", "auth-provider", "as-user-extra"], in: user)
+        if user["exec", "provideClusterInfo"] == true { unread.append("exec.provideClusterInfo") }
+        if user["exec", "interactiveMode"] == "Always" { unread.append("exec.interactiveMode: Always") }
+        impersonation = Self.impersonation(user)
         certificate = try Self.source(user, "client-certificate", folder)
         key = try Self.source(user, "client-key", folder)
         token =
@@ -71,8 +76,17 @@ package struct UserContext: Sendable {
         program = user["exec"].flatMap { Self.program($0, folder) }
     }
 
+    private static func impersonation(_ user: JSON) -> [(String, String)] {
+        let groups = (user["as-groups"]?.elements ?? []).map { ("impersonate-group", $0.string ?? "") }
+        return
+            ([("impersonate-user", user["as"]?.string ?? ""), ("impersonate-uid", user["as-uid"]?.string ?? "")]
+            + groups).filter {
+                !$1.isEmpty
+            }
+    }
+
     private static func presentFields(_ names: [String], in entry: JSON) -> [String] {
-        names.filter { name in entry[name].map { !$0.isNull && $0 != "" } ?? false }
+        names.filter { name in entry[name].map { !$0.isNull && $0 != "" && $0 != [:] } ?? false }
     }
 
     private static func source(

@@ -20,6 +20,14 @@ package struct Finding: Hashable, Sendable {
         self.trouble = trouble
         self.remedy = remedy
     }
+
+    package var tree: JSON {
+        var entry: JSON = ["subject": .string(subject)]
+        entry["trouble"] = trouble.map { .string($0) }
+        entry["remedy"] = remedy.map { .string($0) }
+        entry["finding"] = health?.tree
+        return entry
+    }
 }
 
 /// The state of one master, as it reports it.

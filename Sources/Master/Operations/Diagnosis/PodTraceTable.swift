@@ -8,7 +8,7 @@ package enum PodTraceTable {
     package static func lines(_ tree: JSON) -> [String] {
         let steps = tree["steps"]?.elements ?? []
         let startTime = steps.first?["at"]?.double ?? 0
-        var rows = [columns]
+        var rows: [[String]] = []
         for step in steps {
             let elapsed = (step["at"]?.double ?? startTime) - startTime
             let isRounded = step["isRounded"]?.bool ?? false
@@ -17,12 +17,7 @@ package enum PodTraceTable {
                 step["seconds"]?.double.map(time) ?? "", sanitized(step["text"]?.string ?? "")
             ])
         }
-        let widths = columns.indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
-        let table = rows.map { row in
-            row.indices.dropLast().map { row[$0] + String(repeating: " ", count: widths[$0] - row[$0].count + 2) }
-                .joined() + row[columns.count - 1]
-        }
-        return [heading(tree)] + table + troubleLines(tree)
+        return [heading(tree)] + TextTable(columns, rows).lines + troubleLines(tree)
     }
 
     private static func heading(_ tree: JSON) -> String {

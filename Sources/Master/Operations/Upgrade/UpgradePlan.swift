@@ -180,21 +180,31 @@ package struct UpgradePlan: Sendable {
             separator: "\n")
     }
 
+    private func state(of member: MemberVersion) -> String {
+        runsTarget(member) ? (member.isSilent ? "no answer" : "done") : member.isLeader ? "leads" : ""
+    }
+
     private var table: [String] {
-        let rows =
-            [["MEMBER", "ADDRESS", "VERSION", "COMMIT", ""]]
-            + members.map { member in
-                let done = member.isSilent ? "no answer" : "done"
-                let state = runsTarget(member) ? done : member.isLeader ? "leads" : ""
-                let version = member.version?.description ?? "unknown"
-                return [member.name, member.host, version, member.build?.shortCommit ?? "unknown", state]
-            }
-        let widths = rows[0].indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
-        return rows.map { row in
-            let cells = zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }
-            let line = cells.joined(separator: "  ")
-            return String(line.reversed().drop { $0 == " " }.reversed())
+        let rows: [[String]] = members.map {
+            [$0.name, $0.host, $0.version?.description ?? "unknown", $0.build?.shortCommit ?? "unknown", state(of: $0)]
         }
+        return TextTable(["MEMBER", "ADDRESS", "VERSION", "COMMIT"], rows).lines
+    }
+
+    package var tree: JSON {
+        func tree(_ member: MemberVersion) -> JSON {
+            [
+                "name": .string(member.name), "role": .string(member.role.rawValue), "address": .string(member.host),
+                "version": member.version.map { .string($0.description) } ?? .null,
+                "commit": member.build.map { .string($0.shortCommit) } ?? .null,
+                "isDone": .bool(runsTarget(member) && !member.isSilent), "isLeader": .bool(member.isLeader)
+            ]
+        }
+        return [
+            "version": .string(target.description), "commit": targetBuild.map { .string($0.shortCommit) } ?? .null,
+            "members": .array(members.map(tree)), "steps": .array(steps.map(tree)),
+            "problems": .array(problems.map(\.tree))
+        ]
     }
 
     private func describe(_ step: MemberVersion, _ number: Int) -> [String] {

@@ -69,7 +69,7 @@ struct Dialer: Sendable {
                 // With an HTTP proxy, the failed connection was the one to the proxy, so the error names the proxy.
                 let proxy = key.endpoint.proxy.map { "proxy \($0)" }
                 let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
-                completion(.failure(.connect("\(target): \(shortMessage(error))", errno: errnoCode(of: error))))
+                completion(.failure(.connect("\(target): \(connectionTrouble(error))", errno: errnoCode(of: error))))
             case .success(let channel):
                 PeerWatch.start(on: channel)
                 awaitHandshake(channel, handshake, key, completion)
@@ -157,20 +157,10 @@ struct Dialer: Sendable {
                 if let failure = error as? HTTPClientError, case .connect = failure {
                     return completion(.failure(failure))
                 }
-                completion(.failure(.tls("\(key.endpoint.authority): \(shortMessage(error))")))
+                completion(.failure(.tls("\(key.endpoint.authority): \(connectionTrouble(error))")))
             }
         }
     }
-}
-
-/// A short message for a NIO error, without the wrappers around its cause.
-func shortMessage(_ error: any Error) -> String {
-    if let failure = error as? NIOConnectionError {
-        if let first = failure.connectionErrors.first { return shortMessage(first.error) }
-        return "cannot resolve \(failure.host)"
-    }
-    if let io = error as? IOError { return io.description }
-    return "\(error)"
 }
 
 /// The errno of a failed connection attempt. If several addresses were tried, that of the first.

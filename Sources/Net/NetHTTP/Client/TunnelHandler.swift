@@ -1,6 +1,7 @@
 // Opens a CONNECT tunnel through a relay (RFC 9110 §9.3.6), then removes itself from the pipeline, so that later
 // handlers talk to the target. The relay's own response is limited in size and never passed on.
 import NIOCore
+import NetPlaces
 
 final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
@@ -117,7 +118,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard completion != nil else { return context.fireErrorCaught(error) }
-        fail(shortMessage(error), context)
+        fail(connectionTrouble(error), context)
     }
 
     func channelInactive(context: ChannelHandlerContext) {

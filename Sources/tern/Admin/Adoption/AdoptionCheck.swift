@@ -9,7 +9,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
-import Operations
+import Program
 import System
 
 struct AdoptionCheck {

@@ -5,7 +5,9 @@ import APIClient
 import Adoption
 import FoundationEssentials
 import Glibc
+import Machine
 import Operations
+import Program
 import System
 
 final class AdoptionSite {

@@ -1,10 +1,11 @@
 // Makes the new etcd of `tern adopt revert`: one machine writes its data, and the others join it.
 import API
+import APIClient
 import Adoption
 import KVCore
-import KVEtcd
 import KVReplica
 import Objects
+import Program
 import System
 
 extension Handback {
@@ -69,7 +70,7 @@ extension Handback {
             guard let old = try await other.members().first(where: { $0.peerURL == machine.peerURL }) else {
                 return true
             }
-            try await other.call("Cluster/MemberRemove") { $0.uint64(1, old.id) }
+            try await other.store.removeMember(old.id)
             return nil
         }
     }
@@ -107,14 +108,11 @@ extension Handback {
                     let isLost: Bool = record.adopted.contains {
                         $0.peerURL == learner.peerURL && lost.contains($0.name)
                     }
-                    if isLost { try await first.call("Cluster/MemberRemove") { $0.uint64(1, learner.id) } }
+                    if isLost { try await first.store.removeMember(learner.id) }
                     return nil
                 }
                 try await forgetMembership(record)
-                try await first.call("Cluster/MemberAdd") { request in
-                    request.strings(1, [url])
-                    request.bool(2, true)
-                }
+                try await first.store.addMember(peerURL: url, isLearner: true)
                 return nil
             }
             if Files.exists(site.kubeadm.parked(.etcd)) {
@@ -124,7 +122,7 @@ extension Handback {
             }
             try await site.kubeadm.start([.etcd])
             guard own.isLearner else { return true }
-            try await first.call("Cluster/MemberPromote") { $0.uint64(1, own.id) }
+            try await first.store.promoteMember(own.id)
             return nil
         }
     }

@@ -3,9 +3,11 @@
 // finds out from files and from the cluster whether it is done, so the command can be repeated. Replaced data is set
 // aside, never deleted.
 import API
+import APIClient
 import Adoption
 import KVCore
 import KVReplica
+import Program
 import Raft
 import Recovery
 import System

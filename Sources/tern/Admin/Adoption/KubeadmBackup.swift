@@ -3,9 +3,11 @@ import API
 import Adoption
 import KVCore
 import KVEtcd
+import Machine
 import NetPKI
 import Objects
 import Operations
+import Program
 import System
 
 struct KubeadmBackup {

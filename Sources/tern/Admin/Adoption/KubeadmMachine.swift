@@ -1,23 +1,23 @@
 // kubeadm's files and processes on this machine. A component is stopped by moving its manifest out of the kubelet's
 // sight ("parking"), so that it stays stopped after a reboot.
-import API
 import Adoption
 import FoundationEssentials
 import Glibc
 import Operations
+import Program
 import System
 
-struct KubeadmMachine {
+package struct KubeadmMachine {
     private static let stopSecondsMax: Int = 120
     /// More than two of the kubelet's looks at its manifests. Before those, it might start an ended process again.
     private static let kubeletSeconds: Int = 45
-    static let defaultDirectory: String = "/etc/kubernetes"
-    let directory: String
+    package static let defaultDirectory: String = "/etc/kubernetes"
+    package let directory: String
     private(set) var pki: KubeadmPKI
 
     private static let recordName: String = "tern-adoption.json"
     private static let parkingName: String = "manifests.before-tern"
-    static var isAdopted: Bool { Files.exists("\(defaultDirectory)/\(recordName)") }
+    package static var isAdopted: Bool { Files.exists("\(defaultDirectory)/\(recordName)") }
     /// The files that an adoption has put beside kubeadm's. `kubeadm reset` leaves them.
     static var adoptionFiles: [String] {
         [parkingName, recordName].map { "\(defaultDirectory)/\($0)" }.filter(Files.exists)
@@ -92,7 +92,7 @@ struct KubeadmMachine {
     }
 
     /// Parks the components, and waits until their processes have ended.
-    func stop(_ components: [KubeadmComponent], apiPort: Int) async throws {
+    package func stop(_ components: [KubeadmComponent], apiPort: Int) async throws {
         try await awaitStart(of: components)
         try Files.makeDirectory(parking, mode: 0o700, isDurable: true)
         for component in components where Files.exists(manifest(component)) {
@@ -136,7 +136,7 @@ struct KubeadmMachine {
 
     /// Gives the parked manifests back to the kubelet, and sees that it runs them. A kubelet that has reached no API since
     /// its start still counts a parked pod as running, and then never starts a changed pod of that name.
-    func start(_ components: [KubeadmComponent]) async throws {
+    package func start(_ components: [KubeadmComponent]) async throws {
         for component in components where Files.exists(parked(component)) {
             try Files.moveDurably(parked(component), to: manifest(component))
         }

@@ -5,7 +5,7 @@ import NetPKI
 import Objects
 import System
 
-struct KubeadmPKI {
+package struct KubeadmPKI {
     /// The files of a master's identity, each with its source in kubeadm's `pki`. The last marks the identity as complete.
     static let identityFiles: [(name: String, source: String)] = [
         ("ca.crt", "ca.crt"), ("ca.key", "ca.key"), ("store-ca.crt", "etcd/ca.crt"), ("store-ca.key", "etcd/ca.key"),

@@ -1,31 +1,24 @@
 // Repeats a step of `tern adopt` until it succeeds, and tells the operator what a long wait is for.
-import System
+import Polling
+import Program
 
 struct Patience {
-    private static let quietMilliseconds: Int = 3000
-    private static let pause: Duration = .milliseconds(200)
     let seconds: Int
 
     /// Repeats `attempt` while it returns nil or throws an error that may pass. A `Refusal` ends the wait.
     @discardableResult
     func wait<Value>(until condition: String, _ attempt: () async throws -> Value?) async throws -> Value {
-        let began: Int = monotonicMilliseconds()
-        var (isAnnounced, problem): (Bool, String) = (false, "")
-        while true {
+        var (wait, problem) = (Wait(seconds: seconds, every: .milliseconds(200)), "")
+        wait.onLongWait = { _ in printLine("waiting until \(condition)") }
+        let value: Value? = try await wait.value {
             do {
-                if let value = try await attempt() { return value }
                 problem = ""
+                return try await attempt()
             } catch let refusal as Refusal { throw refusal } catch { problem = ": \(error)" }
-            let waited: Int = monotonicMilliseconds() - began
-            guard waited < seconds * 1000 else {
-                throw CommandFailure("waited \(seconds) s in vain until \(condition)\(problem)")
-            }
-            if !isAnnounced, waited > Self.quietMilliseconds {
-                printLine("waiting until \(condition)")
-                isAnnounced = true
-            }
-            try await Task.sleep(for: Self.pause)
+            return nil
         }
+        guard let value else { throw CommandFailure("waited \(seconds) s in vain until \(condition)\(problem)") }
+        return value
     }
 }
 

@@ -9,21 +9,15 @@ import KVEtcd
 import Logging
 import NIOCore
 import NIOPosix
-import NetGRPC
 import NetHTTP
 import NetPKI
+import Program
 import System
 
 final class PlaneClient {
     enum Plane: String { case kubernetes = "kubeadm's control plane", tern = "Tern" }
 
-    struct Member {
-        var id: UInt64 = 0
-        /// Empty until the member has started.
-        var name: String = ""
-        var peerURL: String = ""
-        var isLearner: Bool = false
-    }
+    typealias Member = StoreClient.Member
 
     private static let lookTimeout: TimeAmount = .seconds(5)
     let machine: ControlMachine
@@ -41,8 +35,7 @@ final class PlaneClient {
                 CertificateSpec(commonName: "tern-adopt", organizations: groups, usages: [.client]))
             return try ClientTLS(trustRootsPEM: authority.certificatePEM, identity: try TLSIdentity(issued), alpn: alpn)
         }
-        var logger: Logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })
-        logger.logLevel = .error
+        let logger: Logger = .command
         self.machine = machine
         storeTLS = try tls("etcd/ca", [], alpn: ["h2"])
         let apiTLS: ClientTLS = try tls("ca", ["system:masters"], alpn: ["h2", "http/1.1"])
@@ -148,79 +141,23 @@ final class PlaneClient {
         return result
     }
 
-    private func withChannel<Value>(_ body: (GRPCChannel) async throws -> Value) async throws -> Value {
-        let channel: GRPCChannel = GRPCChannel(
-            target: .tcp(host: machine.address, port: ControlMachine.storePort, tls: storeTLS),
-            group: MultiThreadedEventLoopGroup.singleton)
-        do {
-            let value: Value = try await body(channel)
-            await channel.close()
-            return value
-        } catch {
-            await channel.close()
-            throw CommandFailure("the store on \(machine.name): \(error)")
-        }
-    }
-
-    /// Makes one call of etcd's API, such as `Cluster/MemberAdd`.
-    @discardableResult
-    func call(_ method: String, _ build: (inout ProtobufWriter) -> Void) async throws -> ProtobufReader {
-        var request: ProtobufWriter = ProtobufWriter()
-        build(&request)
-        return try await withChannel {
-            ProtobufReader(try await $0.unary("/etcdserverpb.\(method)", request.bytes, timeout: .seconds(20)))
-        }
+    var store: StoreClient {
+        StoreClient(host: machine.address, port: ControlMachine.storePort, tls: storeTLS, timeout: .seconds(20))
     }
 
     /// The store's cluster ID and revision, as confirmed by a majority.
-    func position() async throws -> (cluster: UInt64, revision: Revision) {
-        var response: ProtobufReader = try await call("KV/Range") { $0.string(1, "/") }
-        var result: (cluster: UInt64, revision: Revision) = (0, .zero)
-        while try response.next() {
-            guard response.field == 1 else { continue }
-            var header: ProtobufReader = try response.message()
-            while try header.next() {
-                if header.field == 1 { result.cluster = try header.uint64() }
-                if header.field == 3 { result.revision = Revision(try header.int64()) }
-            }
-        }
-        return result
-    }
+    func position() async throws -> StoreClient.Header { try await store.position() }
 
     func members() async throws -> [Member] {
         // etcd 3.4 lists its members without asking the majority.
         _ = try await position()
-        var response: ProtobufReader = try await call("Cluster/MemberList") { $0.bool(1, true) }
-        var members: [Member] = []
-        while try response.next() {
-            guard response.field == 2 else { continue }
-            var (fields, member): (ProtobufReader, Member) = (try response.message(), Member())
-            while try fields.next() {
-                switch fields.field {
-                case 1: member.id = try fields.uint64()
-                case 2: member.name = try fields.string()
-                case 3: member.peerURL = try fields.string()
-                case 5: member.isLearner = try fields.bool()
-                default: break
-                }
-            }
-            members.append(member)
-        }
-        return members
+        return try await store.members(isConfirmed: true)
     }
 
     /// The store's keys with every write that was acknowledged before the call. `file` is removed afterwards.
     func snapshot(through file: String) async throws -> SnapshotContents {
         let revision: Revision = try await position().revision
-        try await withChannel { channel in
-            let call = try await channel.serverStream("/etcdserverpb.Maintenance/Snapshot", [])
-            let partial: PartialFile = try PartialFile(file)
-            while let message = try await call.next() {
-                var reader: ProtobufReader = ProtobufReader(message)
-                while try reader.next() { if reader.field == 3 { try partial.append(try reader.byteArray()) } }
-            }
-            try partial.finish()
-        }
+        try await store.saveSnapshot(to: file)
         let contents: SnapshotContents = try SnapshotContents(path: file)
         try Files.remove(file)
         guard contents.revision >= revision else {
@@ -230,11 +167,11 @@ final class PlaneClient {
     }
 }
 
-extension PlaneClient.Member {
+extension StoreClient.Member {
     var votes: Bool { !name.isEmpty && !isLearner }
 
     /// Nil if the member's URL is not that of a kubeadm machine.
-    var machine: ControlMachine? {
+    package var machine: ControlMachine? {
         let host: Substring = peerURL.split(byte: "/").last?.dropLast(":2380".count) ?? ""
         let machine: ControlMachine = ControlMachine(name: name, address: host.filter { !"[]".contains($0) })
         return machine.peerURL == peerURL ? machine : nil

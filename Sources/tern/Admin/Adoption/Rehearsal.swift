@@ -9,9 +9,10 @@ import Identity
 import KVCore
 import KVEtcd
 import KVReplica
+import Machine
 import Objects
 import Operations
-import Raft
+import Program
 import System
 
 struct Rehearsal {

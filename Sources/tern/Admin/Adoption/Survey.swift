@@ -1,5 +1,8 @@
 // One look at what runs on each adopted machine that is not declared lost. A machine without an answer is in no list.
+import API
+import APIClient
 import Adoption
+import Program
 
 struct Survey {
     /// The machines whose master answers, with or without a majority.

@@ -4,10 +4,9 @@
 import API
 import APIClient
 import Adoption
-import KVCore
 import KVEtcd
 import Objects
-import Operations
+import Program
 import System
 
 struct Takeover {
@@ -179,7 +178,7 @@ struct Takeover {
             if members.contains(where: { $0.peerURL == record.own.peerURL }) { return members }
             try site.stopMaster()
             try site.setAside([site.store], before: "join")
-            try await first.call("Cluster/MemberAdd") { $0.strings(1, [record.own.peerURL]) }
+            try await first.store.addMember(peerURL: record.own.peerURL)
             return nil
         }
         let others: [ControlMachine] = members.compactMap(\.machine).filter { !$0.name.isEmpty && $0 != record.own }

@@ -1,16 +1,20 @@
 // Says what would keep kubeadm's control plane from serving on this machine. It only reads, so a master runs it from
 // time to time.
 import API
+import APIClient
 import Adoption
 import Glibc
 import Identity
 import KVCore
 import KVEtcd
+import Machine
 import NIOCore
 import NIOPosix
 import NetGRPC
 import NetPKI
 import Operations
+import Program
+import Protobuf
 import Recovery
 import System
 

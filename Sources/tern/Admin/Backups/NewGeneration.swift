@@ -4,6 +4,7 @@ import Fencing
 import KVCore
 import KVReplica
 import Objects
+import Program
 import Recovery
 
 extension Generation {

@@ -2,6 +2,7 @@
 import API
 import Glibc
 import Operations
+import Program
 import System
 
 struct OffsiteRemote {

@@ -1,11 +1,12 @@
 // Finds out whether the cluster of a backup still runs, and lets a restored copy take its place once it does not.
 import API
 import APIClient
-import ArgumentParser
 import KVCore
 import KVEtcd
 import KVReplica
+import Machine
 import Operations
+import Program
 import Raft
 import Recovery
 
@@ -29,17 +30,21 @@ extension OriginalCluster {
     }
 
     /// Gives the running copy on this machine the original's endpoint and shared address.
-    static func takeOver(_ machine: MachineServices, thoughOthersAnswer: Bool) async throws {
-        guard let master = try machine.settings(.master).map({ InstalledMaster($0) }) else {
+    package static func takeOver(_ machine: MachineServices, thoughOthersAnswer: Bool, consent: Consent) async throws {
+        try requireRoot("to restore a master")
+        guard let master = try machine.master() else {
             throw CommandFailure("this machine has no master: name the backup to restore")
         }
-        let store: OffsiteMaster = try OffsiteMaster.parse(["--config-dir", machine.configDir])
+        let target = try ClusterTarget(
+            ClusterRequest(.keys, changes: true, machine: MachineServices(configDir: machine.configDir)))
+        let store = try await target.store()
         guard let original = try await store.read(key).value.map({ OriginalCluster($0) }) else {
             return printLine("This cluster is no copy, so nothing was changed.")
         }
         let answering: [String] = try await original.answering()
         guard answering.isEmpty || thoughOthersAnswer else { throw refusal(answering: answering) }
-        let connection: ClusterAccess.Connection = try master.open()
+        try consent.obtain("This copy takes its original's endpoint and shared address.")
+        let connection = try await target.connect()
         let own: ControlPlaneNames = try await connection.controlPlaneNames()
         let names: ControlPlaneNames = try original.inheritedNames(own, port: master.port)
         if names != own { try await connection.saveControlPlaneNames(names) }
@@ -51,10 +56,10 @@ extension OriginalCluster {
     }
 }
 
-extension OffsiteMaster {
+extension OffsiteBackups {
     /// Throws if this cluster is a copy, and `folder` is that of its original, which still answers.
     func requireNoOriginal(using folder: String) async throws {
-        guard let original = try await read(OriginalCluster.key).value.map({ OriginalCluster($0) }),
+        guard let original = try await store.read(OriginalCluster.key).value.map({ OriginalCluster($0) }),
             OffsiteRemote.path("", in: original.offsiteFolder) == OffsiteRemote.path("", in: folder),
             let address = try await original.answering().first
         else { return }

@@ -1,6 +1,7 @@
 // Finds the files that a restored master's settings name. A file that this machine has stays as it is. A missing one
 // comes from the backup; if the backup lacks it too, the restore is refused before it changes anything.
 import Operations
+import Program
 import Recovery
 import System
 

@@ -1,9 +1,7 @@
 // Collects the keys for decrypting a snapshot's values: this master's, and those in the backup, which may be older.
-import API
 import KVCore
 import NetPKI
 import Objects
-import Operations
 
 struct SnapshotKeys {
     private var keyRings: [KeyRing] = []

@@ -2,20 +2,16 @@
 import API
 import APIClient
 import Identity
+import Machine
 import Objects
 import Operations
 import Recovery
 
 extension ClusterMachines {
-    /// The cluster of this machine's master, reached through `servers` or else through that master.
-    init(installedOn machine: MachineServices, servers: [String] = []) throws {
-        try requireRoot("to read the cluster's identity")
-        guard let master = try machine.settings(.master).map({ InstalledMaster($0) }) else {
-            throw CommandFailure("this machine has no master of 'tern init' or 'tern join': run this on one")
-        }
-        let connection: ClusterAccess.Connection =
-            try servers.isEmpty ? master.open() : ClusterAccess(identity: master.identity, servers: servers).open()
-        self.init(identity: master.identity, connection: connection, environment: .machines, isUpgrade: true)
+
+    /// The store of the master that answers.
+    func store() async throws -> StoreClient {
+        try StoreClient(url: try await connection.storeURL(), identity: identity)
     }
 
     func roster() async throws -> ClusterRoster {
@@ -39,16 +35,5 @@ extension ClusterMachines {
         guard let facts = try await facts(of: member), facts["orders"] == true else { return .none }
         let body: JSON = try order.signed(for: facts[text: "start"], by: try ClusterIdentity(existing: identity))
         return try await send("POST", MachineOrder.path, to: member, body: body.serialized())
-    }
-}
-
-extension MachineServices {
-    /// An interrupted removal would later erase whatever is set up now.
-    func requireNoDeparture() throws {
-        guard let departure = try Departure(in: configDir) else { return }
-        let retreat: String = "\nNothing is erased yet. To keep the data, delete \(Departure.file(in: configDir))"
-        throw CommandFailure(
-            "this machine is being removed. Complete that first: tern remove \(departure.name)"
-                + (departure.servers.isEmpty ? "" : retreat))
     }
 }

@@ -2,17 +2,25 @@
 // `MachineControl`, and tells whether the cluster is whole.
 import API
 import APIClient
+import Machine
 import NIOCore
 import NetHTTP
 import Operations
+import Polling
+import Program
 
 struct ClusterMachines {
     /// The directory with the cluster's CAs and keys.
     let identity: String
-    let connection: ClusterAccess.Connection
+    let connection: ClusterConnection
     let environment: RunEnvironment
     /// An upgrade may go on with two masters or a slow disk, and a drill may not.
-    var isUpgrade: Bool = false
+    let isUpgrade: Bool
+
+    init(_ target: ClusterTarget, isUpgrade: Bool) async throws {
+        (identity, environment, self.isUpgrade) = (try target.identity(), target.environment, isUpgrade)
+        connection = try await target.connect()
+    }
 
     /// nil if the member's program is too old for it, or no Tern.
     func facts(of member: MemberVersion, withInstalled: Bool = false) async throws -> JSON? {
@@ -33,15 +41,15 @@ struct ClusterMachines {
             response = try await connection.client.raw(
                 method, "/api/v1/nodes/\(member.name)/proxy\(target)", body: ByteBuffer(bytes: body))
         } else {
-            let client: RESTClient = try ClusterAccess(
+            response = try await ClusterConnection(
                 identity: identity, servers: ["\(member.host.bracketed):\(member.port)"]
-            ).open().client
-            defer { Task { await client.shutdown() } }
-            response = try await client.raw(method, target, body: ByteBuffer(bytes: body))
+            ).closing {
+                try await $0.client.raw(method, target, body: ByteBuffer(bytes: body))
+            }
         }
         if response.status == 404 { return .none }
         guard response.status == 200 else {
-            let reason: String = ClusterAccess.Connection.message(response) ?? String(buffer: response.body)
+            let reason: String = ClusterConnection.message(response) ?? String(buffer: response.body)
             throw CommandFailure("\(member.name) answers \(response.status): \(reason.prefix(500))")
         }
         return try JSON.parse(Array(response.body.readableBytesView))
@@ -50,9 +58,8 @@ struct ClusterMachines {
     /// Returns nil once the cluster is whole, or its trouble after `seconds`. A `restarted` member must by then run
     /// another process than the one with this `start`.
     func waitUntilWhole(seconds: Int, restarted: (member: MemberVersion, start: JSON?)? = nil) async throws -> String? {
-        let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
-        while true {
-            var trouble: String?
+        var trouble: String?
+        _ = try await Wait(seconds: seconds, every: .milliseconds(500)).showing("the cluster is whole").until {
             do {
                 if let (member, start) = restarted, try await facts(of: member)?["start"] == start {
                     trouble = "\(member.name) has not restarted"
@@ -60,9 +67,9 @@ struct ClusterMachines {
                     trouble = try await self.trouble()
                 }
             } catch { trouble = "\(error)" }
-            if trouble == nil || .now >= deadline { return trouble }
-            try await Task.sleep(for: .milliseconds(500))
+            return trouble == nil
         }
+        return trouble
     }
 
     private func trouble() async throws -> String? {

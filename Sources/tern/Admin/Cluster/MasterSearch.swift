@@ -1,5 +1,5 @@
-// Finds the master that `tern doctor` asks: a ready one, so that one bad master does not speak for all, or else those
-// that answer. It asks all at once, so dead machines cost one time limit together.
+// Finds the master that a command asks: a ready one, so that one bad master does not speak for all, or else one that
+// answers. It asks all at once, so dead machines cost one time limit together.
 import API
 import APIClient
 import NetHTTP
@@ -8,8 +8,9 @@ struct MasterSearch {
     private typealias Answer = (server: String, status: Result<Int, StatusError>)
 
     private let identity: String
-    private var answering: [String] = []
-    private var silent: [String] = []
+    private var asked: [String] = []
+    private var ready: String?
+    private var answering: Set<String> = []
     private var firstError: StatusError?
 
     init(_ servers: [String], identity: String) async throws {
@@ -17,29 +18,33 @@ struct MasterSearch {
         try await ask(servers)
     }
 
+    var isReady: Bool { ready != nil }
+
     /// The best servers; all, if none answers.
-    var servers: [String] { (answering.isEmpty ? silent : answering).sorted() }
+    var servers: [String] { ready.map { [$0] } ?? (answering.isEmpty ? asked : asked.filter(answering.contains)) }
 
     /// The reason why no master answers; nil if one does.
-    var silence: StatusError? { answering.isEmpty ? firstError : nil }
+    var silence: StatusError? { isReady || !answering.isEmpty ? nil : firstError }
 
-    func open() throws -> ClusterAccess.Connection { try ClusterAccess(identity: identity, servers: servers).open() }
+    /// A connection that tries the best servers first.
+    func open() throws -> ClusterConnection {
+        try ClusterConnection(identity: identity, servers: servers + asked.filter { !servers.contains($0) })
+    }
 
     mutating func ask(_ servers: [String]) async throws {
+        asked += servers
         try await withThrowingTaskGroup(of: Answer.self) { tasks in
             for server in servers {
-                let client: RESTClient = try ClusterAccess(identity: identity, servers: [server]).open().client
+                let client = try ClusterConnection(identity: identity, servers: [server]).client
                 tasks.addTask { (server, await Self.readiness(client)) }
             }
             for try await (server, status) in tasks {
                 switch status {
                 case .success(200):
-                    answering = [server]
+                    ready = server
                     return tasks.cancelAll()
-                case .success: answering.append(server)
-                case .failure(let error):
-                    silent.append(server)
-                    firstError = firstError ?? error
+                case .success: answering.insert(server)
+                case .failure(let error): firstError = firstError ?? error
                 }
             }
         }

@@ -2,11 +2,13 @@
 // it has only such that work, and a failed or interrupted change can go back to them.
 import API
 import APIClient
-import ArgumentParser
+import Machine
 import Operations
+import Polling
+import Program
 import Recovery
 
-struct ConfigRollout {
+package struct ConfigRollout {
     private struct Superseded: Error, CustomStringConvertible {
         let description: String = "another 'tern config' has begun, so this one stops. Its change is not stored"
     }
@@ -15,18 +17,19 @@ struct ConfigRollout {
     private static let trialMarginSeconds: Int = 10
 
     let machines: ClusterMachines
-    let store: ConfigStore
+    package let store: ConfigStore
     private let seconds: Int
 
-    init(seconds: Int) async throws {
+    /// A machine may take `seconds` to come back.
+    package init(_ target: ClusterTarget, seconds: Int) async throws {
         self.seconds = seconds
-        machines = try ClusterMachines(installedOn: try MachineServices.parse([]))
+        machines = try await ClusterMachines(target, isUpgrade: true)
         // An interrupted command may have left this master starting.
         _ = try await machines.connection.waitUntilReady(seconds: min(seconds, 20))
         store = try await ConfigStore(machines.connection, identity: machines.identity)
     }
 
-    func members() async throws -> [MemberVersion] {
+    package func members() async throws -> [MemberVersion] {
         let masters: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
         let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
         return masters.sorted { $0.name < $1.name }.map {
@@ -36,7 +39,7 @@ struct ConfigRollout {
     }
 
     @discardableResult
-    func send(
+    package func send(
         _ kind: MachineOrder.Kind, _ config: ClusterConfig, to member: MemberVersion
     ) async throws -> ConfigStanding {
         var details: JSON = config.config(of: member.scope.role, member.name).tree
@@ -44,7 +47,64 @@ struct ConfigRollout {
         return ConfigStanding(try await machines.send(MachineOrder(kind: kind, details: details), to: member) ?? [:])
     }
 
-    func run(_ change: (inout ClusterConfig) throws -> Void) async throws {
+    /// The stored flags, and whether each machine runs with them. Fails if one has other flags, or does not answer.
+    package func show() async throws -> CommandReport {
+        let stored = try await store.read()
+        var (lines, scopes, states): ([String], JSON, [JSON]) = (
+            stored.scopes.isEmpty ? ["The cluster keeps no flags."] : [], [:], []
+        )
+        for (scope, config) in stored.scopes.sorted(by: { "\($0.key)" < "\($1.key)" }) {
+            scopes["\(scope)"] = JSON(strings: config.flags.map(\.argument))
+            lines +=
+                ["\(scope):"]
+                + config.flags.map { flag in
+                    let size = flag.files.values.map(\.count).reduce(0, +)
+                    return "  \(flag.argument)" + (flag.files.isEmpty ? "" : " (a copy of \(size) bytes)")
+                }
+        }
+        lines.append("")
+        var isSettled = true
+        for member in try await members() {
+            var entry: JSON = ["scope": .string("\(member.scope)")]
+            do {
+                let standing = try await send(.compareConfig, stored, to: member)
+                lines.append(
+                    "\(member.scope): \(standing.state.rawValue)"
+                        + (Self.note(standing, member).map { "; \($0)" } ?? ""))
+                (entry["state"], entry["overridden"]) = (
+                    .string(standing.state.rawValue), JSON(strings: standing.overridden)
+                )
+                if [.differs, .onTrial].contains(standing.state) { isSettled = false }
+            } catch {
+                lines.append("\(member.scope): unknown: \(error)")
+                (entry["state"], entry["error"], isSettled) = ("unknown", .string("\(error)"), false)
+            }
+            states.append(entry)
+        }
+        if !isSettled { lines += ["", "to give every machine the stored flags: tern config apply"] }
+        return CommandReport(
+            lines: lines, ["flags": scopes, "machines": .array(states)], status: isSettled ? .success : .failure)
+    }
+
+    package func set(_ change: MachineConfig, in scope: ClusterConfig.Scope) async throws {
+        // Flags that no machine has tried would first fail on one that joins.
+        guard try await members().contains(where: { [$0.scope, .init($0.scope.role)].contains(scope) }) else {
+            throw CommandFailure("nothing was changed: the cluster has no \(scope)")
+        }
+        try await run { try $0.set(change, in: scope) }
+    }
+
+    /// A flag that the cluster does not keep is named, and is no failure.
+    package func unset(_ names: Set<String>, in scope: ClusterConfig.Scope) async throws {
+        let kept = try await store.read().scopes[scope]?.names ?? []
+        for name in names.subtracting(kept).sorted() { printLine("The cluster keeps no --\(name) for \(scope).") }
+        if !names.isDisjoint(with: kept) { try await run { $0.unset(names, in: scope) } }
+    }
+
+    /// Gives every machine the stored flags.
+    package func apply() async throws { try await run { _ in } }
+
+    private func run(_ change: (inout ClusterConfig) throws -> Void) async throws {
         // A change that is refused must not stop another command.
         var wanted: ClusterConfig = try await store.read()
         try change(&wanted)
@@ -69,7 +129,6 @@ struct ConfigRollout {
             try await requireClaim()
             current.applyChange(from: stored, to: wanted)
         }
-        await machines.connection.client.shutdown()
         printLine("The flags are stored and in force; \(steps.count) of the services had to restart.")
     }
 
@@ -167,11 +226,7 @@ struct ConfigRollout {
 
     /// Throws the last error once the time is over.
     private func retrying<Value>(seconds: Int, _ attempt: () async throws -> Value) async throws -> Value {
-        let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
-        while true {
-            do { return try await attempt() } catch { guard .now < deadline else { throw error } }
-            try await Task.sleep(for: .seconds(1))
-        }
+        try await Wait(seconds: seconds, every: .seconds(1)).showing("the machine answers as expected").insist(attempt)
     }
 }
 

@@ -2,22 +2,21 @@
 // identity directory gives.
 import API
 import APIClient
-import ArgumentParser
-import Objects
 import Operations
+import Program
 
-struct ConfigStore {
+package struct ConfigStore {
     /// Names the `tern config` that has begun last. Only that one may go on.
     private static let writerKey: String = "/tern/config/writer"
     private static let attemptsMax: Int = 5
 
     private let client: RESTClient
-    private let store: OffsiteMaster
+    private let store: StoreClient
     private let writer: JSON = .string(String(UInt64.random(in: 0 ... .max), radix: 16))
 
     /// Uses the store of the master that answers on this connection.
-    init(_ connection: ClusterAccess.Connection, identity: String) async throws {
-        store = try OffsiteMaster.parse(["--endpoint", try await connection.storeURL(), "--pki-dir", identity])
+    init(_ connection: ClusterConnection, identity: String) async throws {
+        store = try StoreClient(url: try await connection.storeURL(), identity: identity)
         client = connection.client
     }
 
@@ -57,7 +56,7 @@ struct ConfigStore {
     func isClaimed() async throws -> Bool { try await store.read(Self.writerKey).value == writer }
 
     /// For commands that every cluster uses. The store of one that keeps no flags is not asked.
-    static func ifUsed(_ connection: ClusterAccess.Connection, identity: String) async throws -> ConfigStore? {
+    static func ifUsed(_ connection: ClusterConnection, identity: String) async throws -> ConfigStore? {
         // The read of the key also brings the master up to date.
         let hasKey: Bool = try await SettingsKey.find(through: connection.client) != nil
         let status: JSON = try await connection.fetchJSON("/tern/status", "its status")
@@ -66,7 +65,7 @@ struct ConfigStore {
     }
 }
 
-extension ClusterAccess.Connection {
+extension ClusterConnection {
     /// The flags for a service that joins on a master's machine.
     func config(of role: ServiceFlags.Role, _ name: String, identity: String) async throws -> MachineConfig {
         try await ConfigStore.ifUsed(self, identity: identity)?.read().config(of: role, name) ?? MachineConfig()

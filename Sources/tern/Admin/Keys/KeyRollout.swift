@@ -4,14 +4,12 @@
 import API
 import APIClient
 import Identity
-import Logging
 import NIOCore
-import NIOPosix
 import NetBalancer
 import NetHTTP
-import NetPKI
 import Operations
-import System
+import Polling
+import Program
 
 struct KeyRollout {
     private static let restartTimeoutSeconds = 120
@@ -20,7 +18,7 @@ struct KeyRollout {
     /// The identity directory.
     let directory: String
     /// A client for the cluster's API.
-    private let connection: ClusterAccess.Connection
+    private let connection: ClusterConnection
 
     struct MasterEndpoint: Hashable {
         var name: String
@@ -28,32 +26,8 @@ struct KeyRollout {
         var server: String
     }
 
-    /// Whether the command runs without `--pki-dir`, so that this machine has the cluster's administrator kubeconfigs.
-    private let hasLocalKubeconfigs: Bool
-
-    /// The cluster that the flags name; else the development cluster of this directory, or that of this machine's
-    /// master.
-    init(_ cluster: ClusterAccess) throws {
-        hasLocalKubeconfigs = cluster.pkiDir == nil
-        if let pkiDirectory = cluster.pkiDir {
-            (directory, connection) = (pkiDirectory, try cluster.open())
-            return
-        }
-        if let layout = try Layout.administered() {
-            try layout.enterNetwork()
-            (directory, connection) = (layout.pki, try layout.connectToMasters())
-        } else if let master = try InstalledMaster.current() {
-            (directory, connection) = (master.identity, try master.open())
-        } else {
-            throw CommandFailure("this machine has no master: run this on one")
-        }
-    }
-
-    func close() async { await connection.client.shutdown() }
-
-    /// Reissues the administrators' files of this machine, which the cluster's CA signs.
-    func renewKubeconfigs(_ key: ClusterKey) throws {
-        if hasLocalKubeconfigs && key == .cluster { try Administrator.renewKubeconfigs(directory) }
+    init(_ target: ClusterTarget) async throws {
+        (directory, connection) = (try target.identity(), try await target.connect())
     }
 
     // MARK: - Masters
@@ -83,23 +57,10 @@ struct KeyRollout {
     private func withClient<Value>(
         _ master: MasterEndpoint, _ body: (RESTClient) async throws -> Value
     ) async throws -> Value {
-        let identity = try ClusterIdentity(existing: directory)
-        let tls = try ClientTLS(
-            trustRootsPEM: identity.clusterCA.certificatePEM,
-            identity: try TLSIdentity(try identity.administratorCertificate(name: KeyService.sender)))
-        var logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })
-        logger.logLevel = .error
-        var configuration = RESTClientConfiguration(servers: ["https://\(master.server)"], tls: tls)
-        configuration.timeout = .seconds(5)
-        let client = try RESTClient(configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-        do {
-            let response = try await body(client)
-            await client.shutdown()
-            return response
-        } catch {
-            await client.shutdown()
-            throw error
-        }
+        try await ClusterConnection(
+            identity: directory, servers: [master.server], name: KeyService.sender, timeout: .seconds(5)
+        )
+        .closing { try await body($0.client) }
     }
 
     /// The keys that a master runs with, and whether it serves.
@@ -138,14 +99,8 @@ struct KeyRollout {
 
     /// Repeats a step that fails because a master is away.
     private func patiently<Value>(_ step: () async throws -> Value) async throws -> Value {
-        let deadline: ContinuousClock.Instant = .now + Self.absenceMax
-        while true {
-            do { return try await step() } catch {
-                let isAway: Bool = error is AbsentMaster || ((error as? StatusError)?.code ?? 0) >= 500
-                guard isAway, .now < deadline else { throw error }
-            }
-            try await Task.sleep(for: .milliseconds(500))
-        }
+        try await Wait(Self.absenceMax, every: .milliseconds(500)).showing("all masters are ready")
+            .insist(while: { $0 is AbsentMaster || (($0 as? StatusError)?.code ?? 0) >= 500 }, step)
     }
 
     /// Returns the master that restarts now; nil if all use the plan's keys.
@@ -196,17 +151,16 @@ struct KeyRollout {
 
     /// Waits until the master uses the plan's keys and is ready.
     private func waitForRestart(_ master: MasterEndpoint, _ plan: KeyPlan) async throws {
-        let deadline = monotonicMilliseconds() + Self.restartTimeoutSeconds * 1000
-        while monotonicMilliseconds() < deadline {
-            try await Task.sleep(for: .milliseconds(200))
+        let isBack = try await Wait(seconds: Self.restartTimeoutSeconds).showing("\(master.name) is back").until {
             do {
                 let state = try await keys(of: master)
-                if state.isReady, state.keys[plan.key].map(plan.isUsed) == true {
-                    return printLine("  master \(master.name)")
-                }
-            } catch is StatusError { continue }
+                return state.isReady && state.keys[plan.key].map(plan.isUsed) == true
+            } catch is StatusError { return false }
         }
-        throw CommandFailure("\(master.name) is not ready again: see its log, then repeat the command")
+        guard isBack else {
+            throw CommandFailure("\(master.name) is not ready again: see its log, then repeat the command")
+        }
+        printLine("  master \(master.name)")
     }
 
     // MARK: - Nodes
@@ -227,26 +181,23 @@ struct KeyRollout {
 
     /// Waits until every node has adopted the plan's key; throws after `seconds`.
     func waitForNodes(_ plan: KeyPlan, seconds: Int) async throws {
-        let deadline = monotonicMilliseconds() + seconds * 1000
-        var hasPrintedWait = false
-        while true {
-            let problems: [(node: String, reason: String)]
+        var problems: [(node: String, reason: String)] = []
+        let haveFollowed = try await Wait(seconds: seconds, every: .seconds(1)).showing("the nodes have the key").until
+        {
+            let isFirstLook = problems.isEmpty
             do { problems = try await self.problems(plan) } catch let error as StatusError where error.code >= 500 {
                 problems = [("(no master answers)", error.message)]
             }
-            if problems.isEmpty { return }
-            if !hasPrintedWait {
+            if isFirstLook, !problems.isEmpty {
                 printLine(
                     "  waiting for \(problems.count) nodes: \(problems.prefix(5).map(\.node).joined(separator: " "))")
             }
-            hasPrintedWait = true
-            guard monotonicMilliseconds() < deadline else {
-                let list = problems.prefix(20).map { "  \($0.node): \($0.reason)" }.joined(separator: "\n")
-                throw CommandFailure(
-                    "these nodes do not follow:\n\(list)\nStart or upgrade their workers, or delete the Nodes; then "
-                        + "repeat the command")
-            }
-            try await Task.sleep(for: .seconds(1))
+            return problems.isEmpty
         }
+        guard !haveFollowed else { return }
+        let list = problems.prefix(20).map { "  \($0.node): \($0.reason)" }.joined(separator: "\n")
+        throw CommandFailure(
+            "these nodes do not follow:\n\(list)\nStart or upgrade their workers, or delete the Nodes; then "
+                + "repeat the command")
     }
 }

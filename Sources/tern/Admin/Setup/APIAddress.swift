@@ -1,8 +1,10 @@
 // Checks whether the network lets the masters share an address: before it is set, and from each further machine.
 import API
 import APIClient
+import Machine
 import Network
 import Operations
+import Program
 
 enum APIAddress {
     /// Throws unless the address is free and in a network of this machine.
@@ -24,7 +26,7 @@ enum APIAddress {
     {
         guard let address = names.sharedAddress else { return nil }
         let server: String = "\(address.description.bracketed):\(port)"
-        let connection: ClusterAccess.Connection = try ClusterAccess(identity: identity, servers: [server]).open()
+        let connection: ClusterConnection = try ClusterConnection(identity: identity, servers: [server])
         let answers: Bool = try await connection.waitUntilReady(seconds: seconds)
         await connection.client.shutdown()
         if answers { return "https://\(server)" }

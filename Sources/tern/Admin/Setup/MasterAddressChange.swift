@@ -4,12 +4,12 @@ import API
 import Glibc
 import Identity
 import KVReplica
+import Machine
 import NetBalancer
-import Network
 import Operations
-import Protobuf
+import Polling
+import Program
 import Raft
-import System
 
 struct MasterAddressChange {
     private static let timeoutSeconds = 60
@@ -41,45 +41,26 @@ struct MasterAddressChange {
     /// Throws if this member still answers at its old address, on another machine. This machine is then its clone.
     func requireNoOriginal() async throws {
         guard try !MachineAddress.isLocal(ownMember.host) else { return }
-        let endpoint: EndpointArguments = EndpointArguments(
-            master: "https://\(ownMember.host.bracketed):\(storePort)", identity: identity)
-        var response: ProtobufReader
-        do { response = ProtobufReader(try await endpoint.call("Maintenance/Status", [])) } catch is CommandFailure {
+        let store = try StoreClient(url: "https://\(ownMember.host.bracketed):\(storePort)", identity: identity)
+        do { guard try await store.memberID() == ownMember.id.rawValue else { return } } catch is StoreClient.Failure {
             return
         }
-        // A StatusResponse has the header in field 1, whose field 2 is the member's ID.
-        while try response.next() {
-            guard response.field == 1 else { continue }
-            var header: ProtobufReader = try response.message()
-            while try header.next() {
-                guard header.field == 2, try header.uint64() == ownMember.id.rawValue else { continue }
-                throw CommandFailure(
-                    "nothing was changed: the master \(ownMember.name) runs at \(ownMember.host), so this machine is "
-                        + "its clone. Stop the master here: systemctl disable --now tern-master")
-            }
-        }
+        throw CommandFailure(
+            "nothing was changed: the master \(ownMember.name) runs at \(ownMember.host), so this machine is "
+                + "its clone. Stop the master here: systemctl disable --now tern-master")
     }
 
     /// Updates this master's peer address in the member list. Tries the other masters first, because this master has no
     /// majority until they know its new address.
     func run() async throws {
-        var request = ProtobufWriter()
-        request.uint64(1, ownMember.id.rawValue)  // MemberUpdateRequest.ID
-        request.strings(2, ["https://\(address.bracketed):\(ownMember.port)"])  // MemberUpdateRequest.peerURLs
-        let deadline = monotonicMilliseconds() + Self.timeoutSeconds * 1000
-        var lastError = ""
-        repeat {
-            for host in others.map(\.host) + [address] {
-                let endpoint = EndpointArguments(
-                    master: "https://\(host.bracketed):\(storePort)", identity: identity)
-                do {
-                    _ = try await endpoint.call("Cluster/MemberUpdate", request.bytes)
-                    return printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")
-                } catch let error as CommandFailure { lastError = "\(host): \(error)" }
-            }
-            try await Task.sleep(for: .seconds(1))
-        } while monotonicMilliseconds() < deadline
-        throw CommandFailure("the cluster does not take the new address \(address): \(lastError)")
+        let wait = Wait(seconds: Self.timeoutSeconds, every: .seconds(1)).showing("the cluster takes the new address")
+        try await wait.insist(while: { $0 is CommandFailure }) {
+            try await StoreClient.withAnyMaster(
+                others.map(\.host) + [address], port: "\(storePort)", identity: identity,
+                to: "take the new address \(address)"
+            ) { try await $0.moveMember(ownMember.id.rawValue, to: "https://\(address.bracketed):\(ownMember.port)") }
+        }
+        printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")
     }
 
     /// Updates the settings of the worker on this machine, which still have the old address.
@@ -116,43 +97,5 @@ struct MasterAddressChange {
           sed -i 's/--masters [^ "]*/--masters \(server)/' \(MachineServices.defaultSettingsDirectory)/worker.env
           systemctl restart tern-worker
         """
-    }
-}
-
-extension InitialMember {
-    /// The host of a master's own entry in its `--initial-cluster`.
-    static func host(of settings: ServiceFlags) -> String? {
-        parse(settings["--initial-cluster"] ?? "")?.first { $0.name == settings["--name"] }?.host
-    }
-}
-
-extension MachineAddress {
-    /// Whether this machine has the address. A host name counts as local.
-    static func isLocal(_ address: String) throws -> Bool {
-        guard let address = IPAddress(address) else { return true }
-        return try address.isLoopback || LocalAddresses.all().contains(address)
-    }
-
-    /// Describes the problem if this machine no longer has its master's address. Returns nil if the machine has the
-    /// address, or if the address is a host name. Behind NAT the mismatch is harmless, as long as the master is
-    /// reachable at that address.
-    static func problem(ofMaster address: String) throws -> (trouble: String, remedy: String)? {
-        guard let parsed = IPAddress(address), try !isLocal(address) else { return nil }
-        let newAddress: String
-        do { newAddress = try resolve(nil, family: parsed.family) } catch is CommandFailure { newAddress = "NEW" }
-        return (
-            "this machine has no address \(address), by which the others know its master",
-            "if the address has changed: tern init --advertise-address \(newAddress)"
-        )
-    }
-}
-
-extension ServiceFlags {
-    /// Sets a master's address. A master that listened only on its former address listens on the new one.
-    mutating func moveMaster(to address: String) {
-        if let former = self["--advertise-address"], self["--bind-address"] == former {
-            self["--bind-address"] = address
-        }
-        self["--advertise-address"] = address
     }
 }

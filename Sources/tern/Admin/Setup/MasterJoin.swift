@@ -3,17 +3,18 @@
 // majority, because the new member votes only after it has caught up. Every step is idempotent.
 import API
 import APIClient
-import ArgumentParser
 import Identity
 import Logging
+import Machine
 import NIOCore
 import NIOPosix
 import NetBalancer
-import NodeSetup
-import Protobuf
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Operations
+import Polling
+import Program
 import Recovery
 import System
 
@@ -37,16 +38,23 @@ struct MasterJoin {
     var flags: [String]
     /// The flag `--replace`: moves existing data aside, and removes an unreachable member of the same name.
     var replacesExisting: Bool
+    var check: ServiceCheck
+    var consent: Consent
 
     /// The directory with the cluster's CAs and keys.
-    private var identity: String { "\(machine.dataDir)/pki" }
+    var identity: String
     private var store: String { "\(machine.dataDir)/store" }
 
     func run(group: MultiThreadedEventLoopGroup, logger: Logger) async throws {
         let previousSettings = try machine.settings(.master)
         // The stage that an earlier run of this same command reached; nil before its first change.
         let progress = JoinProgress(machine.dataDir, token: token)
-        if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) {
+        if let previousSettings, wasWrittenByThisJoin(previousSettings),
+            try progress.stage == .joined || hasJoinedBefore()
+        {
+            if consent == .dryRun {
+                try consent.obtain("This machine is the master \(name) already, and stays as it is.")
+            }
             if !Files.exists("\(store)/state.sqlite") { try await catchUpWithCluster() }
             return try await start(previousSettings)
         }
@@ -54,11 +62,13 @@ struct MasterJoin {
         let isResumed = try progress.stage == .begun && previousSettings.map(wasWrittenByThisJoin) == true
         guard previousSettings == nil || replacesExisting || isResumed else {
             throw CommandFailure(
-                "this machine is a master already. To join again, stop it and repeat with --replace")
+                "this machine is a master already, of another cluster or with another name, address or flags. 'tern config' changes flags. "
+                    + "To join again, stop it and repeat with --replace")
         }
         guard replacesExisting || !Files.exists("\(store)/state.sqlite") else {
             throw CommandFailure("\(store) has data already: repeat with --replace to set them aside")
         }
+        if consent == .dryRun || replacesExisting { try consent.obtain(effect) }
         try machine.requireStoppedMaster()
         let identityFiles = try await fetchIdentity(group, logger)
         let setsAside: Bool = try replacesExisting && progress.stage == nil
@@ -75,7 +85,7 @@ struct MasterJoin {
         try HardwareReport.disk(machine.dataDir)
         // The command of `tern replace` lists the lost master too, whose address this machine may have now.
         await HardwareReport.links(to: servers.filter { $0.host != address }, from: .master)
-        let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
+        let connection = try ClusterConnection(identity: identity, servers: servers.map(\.description))
         // Asked before this master runs, since then it might hold the address itself.
         let sharedServer: String? = try await APIAddress.server(
             try await connection.controlPlaneNames(), port: "\(servers[0].port)", identity: identity, seconds: 3)
@@ -90,9 +100,22 @@ struct MasterJoin {
         try await start(settings)
     }
 
+    private var effect: String {
+        let replacement = " Its store and keys are moved aside, and a silent master of that name leaves the cluster."
+        return "This machine joins as the master \(name) at \(address)." + (replacesExisting ? replacement : "")
+    }
+
+    /// Whether another command has made this machine a master of the same cluster, as when a playbook runs twice.
+    private func hasJoinedBefore() throws -> Bool {
+        guard !replacesExisting, Files.exists("\(store)/state.sqlite"), Files.exists("\(identity)/ca.crt") else {
+            return false
+        }
+        return try NodeJoin.pinnedChain(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil
+    }
+
     /// Prepares the first start of a master that an earlier run has set up. Keys and flags may have changed since.
     private func catchUpWithCluster() async throws {
-        let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
+        let connection = try ClusterConnection(identity: identity, servers: servers.map(\.description))
         defer { Task { await connection.client.shutdown() } }
         try await connection.requirePresentKeys(
             in: identity, ownAddress: address, remedy: "\(Self.newCommandAdvice), and add --replace to it")
@@ -117,7 +140,7 @@ struct MasterJoin {
         try Files.makeDirectory(folder, mode: 0o700)
         defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
         try Self.write(identityFiles, to: folder)
-        let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
+        let connection = try ClusterConnection(identity: folder, servers: servers.map(\.description))
         defer { Task { await connection.client.shutdown() } }
         try await connection.requirePresentKeys(
             in: folder, ownAddress: address, remedy: "Nothing was changed. \(Self.newCommandAdvice)")
@@ -132,18 +155,18 @@ struct MasterJoin {
             throw CommandFailure("a master \(name) runs at \(former.host): stop it first, or choose another --name")
         }
         try await requireConfirmedDown(former, connection, folder)
-        var request = ProtobufWriter()
-        request.uint64(1, former.id)  // MemberRemoveRequest.ID
         let hosts = members.map(\.host).filter { $0 != former.host }
-        try await Self.callAnyMaster(
-            hosts, port: settings.storePort, identity: folder, "Cluster/MemberRemove", request,
-            "remove the master at \(former.host)")
+        try await StoreClient.withAnyMaster(
+            hosts, port: settings.storePort, identity: folder, to: "remove the master at \(former.host)"
+        ) {
+            try await $0.removeMember(former.id)
+        }
         printLine("The master \(name) at \(former.host), which does not answer, is no member any more.")
     }
 
     /// Throws unless the other masters confirm that `former` is down. It may be unreachable only from this machine.
     private func requireConfirmedDown(
-        _ former: StoreMember, _ connection: ClusterAccess.Connection, _ identity: String
+        _ former: StoreMember, _ connection: ClusterConnection, _ identity: String
     ) async throws {
         let others = try await connection.masterFacts(identity: identity, excluding: name)
         if let observer = others.first(where: { $0.isConnectedTo(former.id) }) {
@@ -160,14 +183,13 @@ struct MasterJoin {
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
         // Keeps trying, because a master that is restarting is unreachable for some seconds.
-        let deadline = monotonicMilliseconds() + unreachableTimeoutSeconds * 1000
-        var health = BackendHealth.failed
-        while health == .failed, monotonicMilliseconds() < deadline {
-            health = await MasterProbe(http).check(apiAddress, within: .seconds(responseTimeoutSeconds))
-            if health == .failed { try await Task.sleep(for: .seconds(1)) }
+        let wait = Wait(seconds: unreachableTimeoutSeconds, every: .seconds(1)).showing(
+            "\(apiAddress) is sure to be down")
+        let answers = try await wait.until {
+            await MasterProbe(http).check(apiAddress, within: .seconds(responseTimeoutSeconds)) != .failed
         }
         await http.shutdown()
-        return health != .failed
+        return answers
     }
 
     /// Downloads and decrypts the cluster's CAs and keys. Returns the contents by file name.
@@ -226,7 +248,7 @@ struct MasterJoin {
     /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. Of
     /// `previousSettings`, the lines other than the flags are kept.
     private func registerMember(
-        _ connection: ClusterAccess.Connection, _ previousSettings: ServiceFlags?
+        _ connection: ClusterConnection, _ previousSettings: ServiceFlags?
     ) async throws -> ServiceFlags {
         let members = try await connection.members()
         if let other = members.first(where: { $0.name == name && $0.host != address }) {
@@ -239,7 +261,11 @@ struct MasterJoin {
         let kept: MachineConfig = try await connection.config(of: .master, name, identity: identity)
         try ConfigFolder(dataDirectory: machine.dataDir).install(kept)
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
-            try await addMember(members.map(\.host), port: cluster.storePort)
+            try await StoreClient.withAnyMaster(
+                members.map(\.host), port: cluster.storePort, identity: identity, to: "add this one"
+            ) {
+                try await $0.addMember(peerURL: "https://\(address.bracketed):\(Self.peerPort)")
+            }
         }
         var settings = previousSettings ?? ServiceFlags(.master, flags: [])
         settings.flags = try checkedFlags(members, cluster, kept)
@@ -262,40 +288,15 @@ struct MasterJoin {
             initialCluster.joined(separator: ","), "--initial-cluster-state", "existing"
         ]
         let all: [String] = ownFlags + kept.omitted(from: cluster.masterFlags) + flags
-        try MasterCommand.refuseKubernetesFlags(all)
-        _ = try MasterCommand.parse(kept.arguments(beside: all) { $1 } + all)
+        try check.require(.master, kept.arguments(beside: all) { $1 } + all)
         _ = try ServiceFlags(.master, flags: all).text()
         return all
-    }
-
-    private func addMember(_ hosts: [String], port: String) async throws {
-        var request = ProtobufWriter()
-        request.strings(1, ["https://\(address.bracketed):\(Self.peerPort)"])  // MemberAddRequest.peerURLs
-        try await Self.callAnyMaster(
-            hosts, port: port, identity: identity, "Cluster/MemberAdd", request, "add this one")
-    }
-
-    /// Sends an etcd call to each master in turn, until one succeeds. `action` names it in the error message.
-    static func callAnyMaster(
-        _ hosts: [String], port: String, identity: String, _ method: String, _ request: ProtobufWriter, _ action: String
-    ) async throws {
-        var lastError = ""
-        for host in hosts {
-            let endpoint = EndpointArguments(
-                master: "https://\(host.bracketed):\(port)", identity: identity)
-            do {
-                _ = try await endpoint.call(method, request.bytes)
-                return
-            } catch let error as CommandFailure { lastError = "\(host): \(error)" }
-        }
-        let advice = lastError.lowercased().contains("connect") ? ". Their firewalls must let in TCP port \(port)" : ""
-        throw CommandFailure("the masters do not \(action): \(lastError)\(advice)")
     }
 
     private func start(_ settings: ServiceFlags) async throws {
         MachineFirewall.printPortCommand(settings)
         let isStarted = try machine.startUnlessActive(.master, alsoStarting: ["tern-backup.timer"])
-        let connection = try ClusterAccess(identity: identity, servers: [ownServer(settings)]).open()
+        let connection = try ClusterConnection(identity: identity, servers: [ownServer(settings)])
         let isReady = try await connection.waitUntilReady(seconds: isStarted ? Self.readyTimeoutSeconds : 0)
         // Without systemd, the operator must start the master. It is ready here only if this is a repeated command.
         if !isReady && !isStarted {

@@ -1,9 +1,15 @@
 // The local HTTP server of `tern dashboard`. It forwards the requests that `DashboardGate` allows to the API, with the
 // user's credentials, and streams the responses back. The browser's headers are dropped, so that a page cannot act as
 // another user.
+import API
+import APIClient
+import Crypto
+import Logging
 import NIOCore
+import NIOPosix
 import NetHTTP
 import Operations
+import Program
 
 struct DashboardProxy: HTTPService {
     private static let forwardedRequestHeaders = ["accept"]
@@ -14,7 +20,7 @@ struct DashboardProxy: HTTPService {
 
     /// Decides from a request's method, path, host and access key whether it is forwarded.
     let gate: DashboardGate
-    let cluster: UserCluster
+    let cluster: ClusterConnection
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         var gateRequest = DashboardGate.Request(target: request.target)
@@ -46,7 +52,7 @@ struct DashboardProxy: HTTPService {
     private func forward(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
         let headers = Self.forwardedRequestHeaders.compactMap { name in request.header(name).map { (name, $0) } }
         do {
-            let stream = try await cluster.http.stream(cluster.request(request.target, headers: headers))
+            let stream = try await cluster.client.stream(request.target, headers: headers)
             response.onClose { stream.body.cancel() }
             let responseHeaders = Self.forwardedResponseHeaders.compactMap { name in
                 stream.header(name).map { (name, $0) }
@@ -62,5 +68,35 @@ struct DashboardProxy: HTTPService {
                 response.end()
             } catch { response.reset() }
         } catch { sendText(response, 502, "no master answers: \(error)") }
+    }
+}
+
+extension ClusterTarget {
+    /// Serves the dashboard on 127.0.0.1 until a signal arrives. Without a `port`, it prefers 8765.
+    package func serveDashboard(port: Int?) async throws {
+        let (connection, defaultPort) = (try await connect(), 8765)
+        // Fails early if the cluster is unreachable or the user may not read the dashboard.
+        _ = try await connection.read("/dashboard/masters")
+        // A random access key in hexadecimal. Browsers must present it, so that other local users cannot use the proxy.
+        let key = SymmetricKey(size: .bits128).withUnsafeBytes { bytes in
+            bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        }
+        let service = DashboardProxy(gate: DashboardGate(key: key), cluster: connection)
+        let (server, boundPort) = try await Self.listen(port.map { [$0] } ?? [defaultPort, 0], service)
+        printLine("http://127.0.0.1:\(boundPort)/?key=\(key)")
+        await Signals.wait()
+        await server.stop(grace: .milliseconds(100))
+    }
+
+    /// Listens on the first port that is free.
+    private static func listen(_ ports: [Int], _ service: DashboardProxy) async throws -> (HTTPServer, Int) {
+        var lastError = ""
+        for port in ports {
+            let server = HTTPServer(
+                configuration: HTTPServerConfiguration(host: "127.0.0.1", port: port), service: service,
+                group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "dashboard"))
+            do { return (server, try await server.start()) } catch { lastError = "\(error)" }
+        }
+        throw CommandFailure(lastError)
     }
 }

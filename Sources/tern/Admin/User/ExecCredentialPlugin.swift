@@ -3,6 +3,7 @@
 import API
 import NetPKI
 import Operations
+import Program
 import Synchronization
 import System
 

@@ -1,6 +1,8 @@
 // `tern adopt check|run|revert`: replaces the control plane of a running kubeadm cluster by masters, and gives it back.
-import Adoption
+import API
+import Admin
 import ArgumentParser
+import Program
 
 struct AdoptCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -16,87 +18,50 @@ struct AdoptCommand: AsyncParsableCommand {
         private static let secondsRange: ClosedRange<Int> = 1...86_400
         @Option(help: "kubeadm's directory, with 'manifests' and 'pki'.") var kubeadmDir: String = KubeadmMachine
             .defaultDirectory
-        @Option(help: "How long each step waits for other machines and programs.") var waitSeconds: Int = 600
-        @Option(help: "How long a master runs on the copy of the cluster.") var rehearsalSeconds: Int = 10
-        @OptionGroup var machine: MachineServices
+        @Option(help: "How long each step waits for other machines and programs.") var timeout: TimeLength = TimeLength(
+            seconds: 600)
+        @Option(help: "How long a master runs on the copy of the cluster.") var rehearsal: TimeLength = TimeLength(
+            seconds: 10)
+        @OptionGroup var machine: MachineOptions
 
         func validate() throws {
             guard kubeadmDir.hasPrefix("/") else { throw ValidationError("--kubeadm-dir must be an absolute path") }
-            guard [waitSeconds, rehearsalSeconds].allSatisfy(Self.secondsRange.contains) else {
-                throw ValidationError("--wait-seconds and --rehearsal-seconds are from 1 to 86400")
+            guard [timeout.seconds, rehearsal.seconds].allSatisfy(Self.secondsRange.contains) else {
+                throw ValidationError("--timeout and --rehearsal are from 1s to 1d")
             }
         }
 
-        func kubeadm() throws -> KubeadmMachine {
-            try requireRoot("to read the cluster's keys")
-            return try KubeadmMachine(directory: "/" + kubeadmDir.split(separator: "/").joined(separator: "/"))
-        }
-
-        func perform(_ body: (Takeover) async throws -> Void) async throws {
-            let site: AdoptionSite = try AdoptionSite(
-                kubeadm: try kubeadm(), services: machine,
-                patience: Patience(seconds: waitSeconds))
-            do {
-                try await body(
-                    Takeover(site: site, check: AdoptionCheck(site: site, rehearsalSeconds: rehearsalSeconds)))
-            } catch {
-                await site.finish()
-                throw error
-            }
-            await site.finish()
-        }
-
-        /// Another machine's failure can end any step, so each error that is not final says how to go on.
-        func swap(_ body: (Takeover) async throws -> Void) async throws {
-            try await perform { takeover in
-                do { try await body(takeover) } catch {
-                    if error is Refusal || error is AdoptionError || error is UndoneAdoption { throw error }
-                    throw CommandFailure(
-                        "\(error)\nRepeat the command to go on. 'tern adopt run' and 'tern adopt revert' undo each other."
-                    )
-                }
-            }
+        func steps() throws -> AdoptionSteps {
+            try AdoptionSteps(
+                kubeadmDirectory: kubeadmDir, services: machine.services, waitSeconds: timeout.seconds,
+                rehearsalSeconds: rehearsal.seconds)
         }
     }
 
-    struct Check: AsyncParsableCommand {
+    struct Check: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "check",
             abstract: "Show Tern's settings, rehearse on a copy, and say what forbids the adoption.",
             discussion: "On an adopted machine, it says what forbids the way back.")
         @OptionGroup var options: Options
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
 
-        func run() async throws {
-            let kubeadm: KubeadmMachine = try options.kubeadm()
-            if let record = try kubeadm.record(), [.tern, .leavingTern].contains(record.phase) {
-                let wayBack: WayBack = WayBack(kubeadm: kubeadm, services: options.machine, record: record)
-                try wayBack.printNotes()
-                try await wayBack.check()
-                return printLine("This machine is adopted, and nothing forbids 'tern adopt revert'.")
-            }
-            try await options.perform { takeover in
-                if let record = try takeover.site.record(),
-                    record.phase != .leavingKubeadm || takeover.site.kubeadm.hasParked
-                {
-                    throw CommandFailure(
-                        "this machine is in the middle of a swap: use 'tern adopt run' or 'tern adopt revert'")
-                }
-                _ = try await takeover.check.run()
-                printLine("Nothing forbids the adoption of this machine, and nothing was changed.")
-            }
+        func report() async throws -> CommandReport {
+            CommandReport("", ["isAdopted": .bool(try await options.steps().check())])
         }
     }
 
-    struct Run: AsyncParsableCommand {
+    struct Run: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "run",
             abstract: "Check, then replace kubeadm's components by a master with the same objects and keys.")
         @OptionGroup var options: Options
+        @OptionGroup var consent: ConsentOptions
 
-        func run() async throws { try await options.swap { try await $0.run() } }
+        func run() async throws { try await options.steps().run(consent: consent.value) }
     }
 
-    struct Revert: AsyncParsableCommand {
+    struct Revert: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "revert", abstract: "Give the current objects back to kubeadm's etcd and components.")
         @OptionGroup var options: Options
@@ -104,9 +69,8 @@ struct AdoptCommand: AsyncParsableCommand {
             help:
                 "A control-plane machine that is off and stays off; may be repeated. Writes that only it has are lost.")
         var lost: [String] = []
+        @OptionGroup var consent: ConsentOptions
 
-        func run() async throws {
-            try await options.swap { try await Handback(site: $0.site, lost: Set(lost)).run($0) }
-        }
+        func run() async throws { try await options.steps().revert(lost: Set(lost), consent: consent.value) }
     }
 }

@@ -1,9 +1,10 @@
 // `tern config`: shows and changes the flags that the cluster keeps for its masters and workers (decision 0062).
-import API
-import APIClient
+import Admin
 import ArgumentParser
 import Operations
+import Program
 import Recovery
+import Services
 import System
 
 extension ClusterConfig.Scope: ExpressibleByArgument {
@@ -22,7 +23,8 @@ struct ConfigCommand: ParsableCommand {
 
     struct Waiting: ParsableArguments {
         @Option(help: "How long a machine may take to come back.")
-        var timeout: DurationArgument = DurationArgument(seconds: 120)
+        var timeout: TimeLength = TimeLength(seconds: 120)
+        @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 
         func validate() throws {
             guard (10...3600).contains(timeout.seconds) else {
@@ -30,47 +32,30 @@ struct ConfigCommand: ParsableCommand {
             }
         }
 
-        func rollout() async throws -> ConfigRollout { try await ConfigRollout(seconds: timeout.seconds) }
+        func rollout() async throws -> ConfigRollout {
+            try await ConfigRollout(try cluster.target(changes: true), seconds: timeout.seconds)
+        }
     }
 
-    struct Show: AsyncParsableCommand {
+    struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Show the stored flags, and whether each machine runs with them.",
             discussion: "Exits with 1 if a machine has other flags, or does not answer.")
 
-        func run() async throws {
-            let rollout: ConfigRollout = try await ConfigRollout(seconds: 0)
-            let stored: ClusterConfig = try await rollout.store.read()
-            if stored.scopes.isEmpty { printLine("The cluster keeps no flags.") }
-            for (scope, config) in stored.scopes.sorted(by: { "\($0.key)" < "\($1.key)" }) {
-                printLine("\(scope):")
-                for flag in config.flags {
-                    let size: Int = flag.files.values.map(\.count).reduce(0, +)
-                    printLine("  \(flag.argument)" + (flag.files.isEmpty ? "" : " (a copy of \(size) bytes)"))
-                }
-            }
-            printLine("")
-            var isSettled: Bool = true
-            for member in try await rollout.members() {
-                do {
-                    let standing: ConfigStanding = try await rollout.send(.compareConfig, stored, to: member)
-                    let note: String = ConfigRollout.note(standing, member).map { "; \($0)" } ?? ""
-                    printLine("\(member.scope): \(standing.state.rawValue)\(note)")
-                    if [.differs, .onTrial].contains(standing.state) { isSettled = false }
-                } catch {
-                    printLine("\(member.scope): unknown: \(error)")
-                    isSettled = false
-                }
-            }
-            await rollout.machines.connection.client.shutdown()
-            guard isSettled else { throw CommandFailure("to give every machine the stored flags: tern config apply") }
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+        @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
+
+        func report() async throws -> CommandReport {
+            try await ConfigRollout(try cluster.target(changes: false), seconds: 0).show()
         }
     }
 
-    struct Change: AsyncParsableCommand {
+    struct Change: AsyncParsableCommand, ActingCommand, PassesFlags {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "set", abstract: "Add or change flags: tern config set masters -- --event-ttl 24h",
             discussion: "The cluster keeps a copy of each file that a flag names. Repeat the command after an edit.")
+
+        static let passedFlags: String = "tern master' or 'tern worker"
 
         @Argument(help: scopeHelp) var scope: ClusterConfig.Scope
         @OptionGroup var waiting: Waiting
@@ -82,17 +67,11 @@ struct ConfigCommand: ParsableCommand {
             let change: MachineConfig = try SettingsFiles.attached(to: try MachineConfig(arguments: flags)) {
                 try Files.read($0, limit: ClusterConfig.bytesMax)
             }
-            let rollout: ConfigRollout = try await waiting.rollout()
-            // Flags that no machine has tried would first fail on one that joins.
-            guard try await rollout.members().contains(where: { [$0.scope, .init($0.scope.role)].contains(scope) })
-            else {
-                throw CommandFailure("nothing was changed: the cluster has no \(scope)")
-            }
-            try await rollout.run { try $0.set(change, in: scope) }
+            try await waiting.rollout().set(change, in: scope)
         }
     }
 
-    struct Unset: AsyncParsableCommand {
+    struct Unset: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Remove flags: tern config unset masters event-ttl")
 
@@ -100,41 +79,26 @@ struct ConfigCommand: ParsableCommand {
         @Argument(help: "The flags, without their dashes.") var names: [String]
         @OptionGroup var waiting: Waiting
 
-        func run() async throws {
-            let removed: Set<String> = Set(names.map(MachineConfig.name))
-            try await waiting.rollout().run { config in
-                if let name = removed.subtracting(config.scopes[scope]?.names ?? []).min() {
-                    throw CommandFailure("nothing was changed: the cluster keeps no --\(name) for \(scope)")
-                }
-                config.unset(removed, in: scope)
-            }
-        }
+        func run() async throws { try await waiting.rollout().unset(Set(names.map(MachineConfig.name)), in: scope) }
     }
 
-    struct Apply: AsyncParsableCommand {
+    struct Apply: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Give every machine the stored flags, as after a restore or an interrupted change.")
 
         @OptionGroup var waiting: Waiting
 
-        func run() async throws { try await waiting.rollout().run { _ in } }
+        func run() async throws { try await waiting.rollout().apply() }
     }
 
     /// A service runs this, so that the check has its rights and cannot end it.
-    struct Check: ParsableCommand {
+    struct Check: ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Read the flags of a service and their files, and start nothing.", shouldDisplay: false)
 
         @Argument var scope: ClusterConfig.Scope
         @Argument(parsing: .postTerminator) var flags: [String] = []
 
-        func run() throws {
-            do {
-                switch scope.role {
-                case .master: try MasterCommand.parse(flags).check()
-                case .worker: try WorkerCommand.parse(flags).check()
-                }
-            } catch { throw CommandFailure(Self.message(for: error)) }
-        }
+        func run() throws { try ServiceStart.rehearse(scope.role, flags) }
     }
 }

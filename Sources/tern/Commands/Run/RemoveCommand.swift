@@ -1,237 +1,39 @@
-// `tern remove`: takes a machine out of its cluster and erases its credentials (decision 0061). It checks everything
-// before the first change, and every step can be repeated.
-import API
-import APIClient
+// `tern remove`: takes a machine out of its cluster, and erases its credentials.
+import Admin
 import ArgumentParser
-import Operations
-import Protobuf
-import Recovery
-import System
+import Program
 
-struct RemoveCommand: AsyncParsableCommand {
+struct RemoveCommand: DestroyingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "remove", abstract: "Take a machine out of the cluster, and erase its keys and data.",
         discussion: """
             For a master, run it on that master. For a worker or a lost machine, run it on any master. The pods move \
             away first. The data of volumes stays on the machine. You can repeat an interrupted command.
             """)
-    private static let silenceSecondsMax: Int = 90
-
     @Argument(help: "The name of the master or node.") var name: String
     @Flag(help: "The machine stays off: change only the cluster.") var lost: Bool = false
     @Flag(help: "Erase only this stopped machine, and do not ask its cluster.") var local: Bool = false
     @Flag(help: "Go on although the node has local volumes, or pods without a controller.")
     var acceptDataLoss: Bool = false
-    @Option(help: "How long the pods may take to leave.") var timeout: DurationArgument = DurationArgument(seconds: 300)
-    @Flag(help: "Do not ask.") var yes: Bool = false
+    @Option(help: "How long the pods may take to leave.") var timeout: TimeLength = TimeLength(seconds: 300)
+    @OptionGroup var consent: ConsentOptions
+    @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 
     func validate() throws {
         guard !lost || !local else { throw ValidationError("--lost and --local exclude each other") }
+        guard !local || (cluster.identity.pkiDir == nil && cluster.server == nil) else {
+            throw ValidationError("--local asks no cluster, so it takes neither --pki-dir nor --server")
+        }
         guard (1...86_400).contains(timeout.seconds) else { throw ValidationError("--timeout must be from 1s to 24h") }
     }
 
     func run() async throws {
-        try requireRoot("to remove a machine")
-        let machine: MachineServices = try MachineServices.parse([])
-        if local { return try eraseStopped(machine) }
-        if let departure = try Departure(in: machine.configDir), departure.name == name.lowercased(), !lost {
-            try confirm("The removal of this machine has begun. This completes it.")
-            return try await complete(departure, machine)
+        var removal = MachineRemoval(name, cluster.request(changes: true), consent: consent.strictValue)
+        (removal.acceptDataLoss, removal.timeoutSeconds) = (acceptDataLoss, timeout.seconds)
+        if local {
+            try removal.eraseStopped(cluster.identity.machine.services)
+        } else {
+            try await removal.run(isLost: lost)
         }
-        try machine.requireNoDeparture()
-        let cluster: ClusterMachines = try ClusterMachines(installedOn: machine)
-        let roster: ClusterRoster = try await self.roster(cluster)
-        switch try roster.removal(of: name, isLost: lost, ownHost: try ownHost(machine)) {
-        case .ownMaster: try await removeOwnMaster(roster, cluster, machine)
-        case .runningWorker: try await removeWorker(roster.node(name) ?? [:], cluster)
-        case .lostMachine: try await removeLost(roster, cluster)
-        }
-        await cluster.connection.client.shutdown()
-    }
-
-    func confirm(_ effect: String) throws {
-        if yes { return }
-        printError("\(effect)\nType 'yes' to begin:")
-        guard readLine() == "yes" else { throw CommandFailure("not confirmed, so nothing was done; scripts use --yes") }
-    }
-
-    private func roster(_ cluster: ClusterMachines) async throws -> ClusterRoster {
-        do { return try await cluster.roster() } catch let error as StatusError {
-            throw CommandFailure(
-                "the cluster does not answer: \(error.message)\nThis needs a majority of running masters. If this "
-                    + "machine belongs to no cluster any more, run 'tern stop' and add --local")
-        }
-    }
-
-    /// nil on a clone, which has a master's settings but not its address.
-    private func ownHost(_ machine: MachineServices) throws -> String? {
-        guard let host = try machine.settings(.master).map({ InstalledMaster($0).host }) else { return nil }
-        return try MachineAddress.isLocal(host) ? host : nil
-    }
-
-    /// The Node of this machine's worker, unless another machine has taken its name.
-    private func ownNode(_ roster: ClusterRoster, _ machine: MachineServices) throws -> JSON? {
-        guard let node = roster.node(try machine.settings(.worker)?["--name"] ?? name) else { return .none }
-        return try MachineAddress.isLocal(MemberVersion(node: node).host) ? node : .none
-    }
-
-    private func checkedDrain(of node: JSON, _ cluster: ClusterMachines) async throws -> NodeDrain {
-        let drain: NodeDrain = NodeDrain(node, cluster.connection.client)
-        let losses: [String] = try await drain.losses()
-        guard losses.isEmpty || acceptDataLoss else {
-            throw CommandFailure(
-                "nothing was changed:\(losses.map { "\n  \($0)" }.joined())\nMove them, or add --accept-data-loss")
-        }
-        return drain
-    }
-
-    // MARK: - The three ways
-
-    private func removeOwnMaster(
-        _ roster: ClusterRoster, _ cluster: ClusterMachines, _ machine: MachineServices
-    ) async throws {
-        try Self.requireSystemd()
-        let own: String = cluster.connection.servers
-        let departure: Departure = Departure(
-            name: name.lowercased(), dataDirectory: machine.dataDir,
-            servers: try await cluster.connection.settings().masters.filter { $0 != own })
-        guard !departure.servers.isEmpty else { throw ClusterRoster.Refusal.lastMaster(name) }
-        var drain: NodeDrain?
-        if let node = try ownNode(roster, machine) { drain = try await checkedDrain(of: node, cluster) }
-        try confirm("The master \(name) leaves the cluster. \(try erasureNotice(departure, machine))")
-        if let drain {
-            printLine("moving the pods off \(name)")
-            try await drain.run(seconds: timeout.seconds) {}
-        }
-        try departure.write(in: machine.configDir)
-        try await complete(departure, machine)
-    }
-
-    private func removeWorker(_ node: JSON, _ cluster: ClusterMachines) async throws {
-        let worker: MemberVersion = MemberVersion(node: node)
-        do {
-            guard try await cluster.send(MachineOrder(kind: .checkErasure), to: worker) != .none else {
-                throw CommandFailure("it runs an earlier build, or a stock kubelet")
-            }
-        } catch {
-            throw CommandFailure(
-                "nothing was changed: \(name) cannot be told to erase itself: \(error)\n"
-                    + "Drain and stop it, then add --lost")
-        }
-        let drain: NodeDrain = try await checkedDrain(of: node, cluster)
-        try confirm(
-            "The worker \(name) at \(worker.host) leaves the cluster, and erases its keys, settings and images.")
-        printLine("moving the pods off \(name)")
-        try await drain.run(seconds: timeout.seconds) {
-            _ = try await cluster.send(MachineOrder(kind: .erase), to: worker)
-        }
-        printLine("\(name) has erased its keys, and stops")
-        try await waitForSilence(of: node, cluster)
-        try await forget(node, cluster)
-        printLine("\(name) is removed. There, 'journalctl -u tern-remove' lists the erased files.")
-    }
-
-    private func removeLost(_ roster: ClusterRoster, _ cluster: ClusterMachines) async throws {
-        if let node = roster.node(name) {
-            for loss in try await NodeDrain(node, cluster.connection.client).losses() { printError("warning: \(loss)") }
-        }
-        try confirm(
-            "\(name) leaves the cluster. Make sure that it is off: its pods start elsewhere, also stateful ones.")
-        // The question may have waited for long.
-        if !yes { try await cluster.roster().requireLost(name) }
-        if let master = roster.master(name) { try await removeMember(master, roster, cluster) }
-        try await forget(roster.node(name), cluster)
-        printLine("\(name) is removed. \(Self.lostDiskAdvice(name, wasMaster: roster.master(name) != nil))")
-    }
-
-    static func lostDiskAdvice(_ name: String, wasMaster: Bool) -> String {
-        let all: String = "each key of 'tern keys', and the Secrets"
-        // After a restore, the cluster no longer knows which of its nodes were masters.
-        let keys: String =
-            wasMaster ? all : "the key 'cluster' of 'tern keys'.\nIf it ever was a master, replace \(all)"
-        return """
-            Its disk still opens the cluster. If you get it back, run there:
-              tern stop && tern remove \(name) --local
-            If somebody else may have it, replace \(keys).
-            """
-    }
-
-    // MARK: - Steps
-
-    /// Takes this master out of the cluster, unless the record says that it is out, and erases the machine.
-    private func complete(_ begun: Departure, _ machine: MachineServices) async throws {
-        var departure: Departure = begun
-        if !departure.servers.isEmpty {
-            let cluster: ClusterMachines = try ClusterMachines(installedOn: machine, servers: departure.servers)
-            let roster: ClusterRoster = try await self.roster(cluster)
-            if let master = roster.master(name), try master.host == ownHost(machine) {
-                try await leave(as: master, roster, cluster, machine)
-            }
-            // A running worker would register again.
-            try stopServices()
-            try await forget(try ownNode(roster, machine), cluster)
-            await cluster.connection.client.shutdown()
-            departure.servers = []
-            try departure.write(in: machine.configDir)
-        }
-        try erase(departure, machine, isStopped: !begun.servers.isEmpty)
-    }
-
-    private func leave(
-        as master: ClusterRoster.Master, _ roster: ClusterRoster, _ cluster: ClusterMachines, _ machine: MachineServices
-    ) async throws {
-        do {
-            try roster.requireMajority(without: master)
-            // A master that stops in order hands over its leadership, its clients and the shared address.
-            if !roster.needsVote(of: master) {
-                try Subprocess.run(["systemctl", "stop", MachineServices.unit(.master)])
-            }
-            try await removeMember(master, roster, cluster)
-        } catch {
-            _ = try machine.startUnlessActive(.master)
-            throw CommandFailure("\(error)\nThis master runs on, and has all its data. Repeat the command")
-        }
-    }
-
-    private func removeMember(
-        _ master: ClusterRoster.Master, _ roster: ClusterRoster, _ cluster: ClusterMachines
-    ) async throws {
-        var request: ProtobufWriter = ProtobufWriter()
-        request.uint64(1, master.id)  // MemberRemoveRequest.ID
-        try await MasterJoin.callAnyMaster(
-            roster.masters.filter { $0.isRunning && $0 != master }.map(\.host),
-            port: try await cluster.connection.settings().storePort, identity: cluster.identity, "Cluster/MemberRemove",
-            request, "remove \(name)")
-        let remaining: [ClusterRoster.Master] = try await cluster.roster().masters
-        guard !remaining.contains(where: { $0.id == master.id }) else {
-            throw CommandFailure("\(name) is still a member")
-        }
-        printLine("the masters are now \(remaining.map(\.name).sorted().joined(separator: ", "))")
-        if remaining.count == 2 { printLine("With two masters the cluster stops when either fails. Join a third one.") }
-    }
-
-    /// A worker that still runs would register its deleted Node again.
-    private func waitForSilence(of node: JSON, _ cluster: ClusterMachines) async throws {
-        for _ in 0..<Self.silenceSecondsMax {
-            if Diagnosis.isSilent(try await cluster.connection.client.get(.nodes, namespace: nil, name: node.name)) {
-                return
-            }
-            try await Task.sleep(for: .seconds(1))
-        }
-        throw CommandFailure("\(name) still reports. Run 'tern remove \(name)' there, then repeat this with --lost")
-    }
-
-    /// Deletes the machine's own flags, and its Node.
-    private func forget(_ node: JSON?, _ cluster: ClusterMachines) async throws {
-        try await ConfigStore.ifUsed(cluster.connection, identity: cluster.identity)?.update { config in
-            for machine in [name, node?.name ?? name] { config.forget(machine: machine) }
-        }
-        guard let node else { return }
-        do {
-            try await cluster.connection.client.delete(
-                .nodes, namespace: nil, name: node.name, DeleteOptions(uid: node.uid))
-            _ = try await cluster.connection.client.get(.nodes, namespace: nil, name: node.name)
-            printError("warning: the Node \(node.name) stays until its finalizers are done")
-        } catch { guard error.isNotFound else { throw error } }
     }
 }

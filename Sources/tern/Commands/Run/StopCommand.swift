@@ -1,13 +1,11 @@
-// `tern stop`: ends everything of the cluster on this machine, its containers too. `systemctl stop tern-worker` leaves
-// them running, so that a new version of the worker finds them. The package runs this before it is removed.
+// `tern stop`: ends everything of the cluster on this machine, its containers too.
 import ArgumentParser
-import Logging
-import NodeSetup
+import DevCluster
+import Machine
 import Operations
-import Supervision
-import System
+import Program
 
-struct StopCommand: ParsableCommand {
+struct StopCommand: ActingCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop", abstract: "Stop Tern's services and containers on this machine.",
         discussion: """
@@ -16,58 +14,23 @@ struct StopCommand: ParsableCommand {
             --container-runtime-endpoint names keep running: stop them there.
             """)
     @Option(help: "How long containers have between SIGTERM and SIGKILL: 30s, or seconds.")
-    var grace = DurationArgument(seconds: 10)
-    @OptionGroup var machine: MachineServices
+    var grace = TimeLength(seconds: 10)
+    @OptionGroup var machine: MachineOptions
 
     func validate() throws {
         guard (0...3600).contains(grace.seconds) else { throw ValidationError("--grace must be 0 to 3600 seconds") }
     }
 
     func run() throws {
-        try requireRoot("to stop services and containers")
-        if MachineServices.hasSystemd {
-            for role in [ServiceFlags.Role.worker, .master] {
-                let unit = MachineServices.unit(role)
-                // A service that starts, or fails again and again, is "activating".
-                guard try !["inactive", "failed"].contains(machine.state(role)) else { continue }
-                try Subprocess.run(["systemctl", "stop", unit])
-                printLine("stopped \(unit)")
-            }
+        let services = machine.services
+        guard try services.settings(.master) == nil, try services.settings(.worker) == nil else {
+            return try services.stopEverything(graceSeconds: grace.seconds)
         }
-        guard let settings = try machine.settings(.worker)?.withKubeletFile() else { return }
-        let directory = settings["--data-dir"] ?? "\(machine.dataDir)/worker"
-        if let runningWorker = WorkerTeardown.runningWorker(directory) {
-            throw CommandFailure("the worker still runs as process \(runningWorker): stop it first")
+        if !services.isNamed, let layout = try Layout.existing(), HostHealth.isRunning(layout) {
+            throw CommandFailure(
+                "this machine has no master or worker to stop. 'tern down' stops the development cluster")
         }
-        if let runtime = settings["--container-runtime-endpoint"] {
-            // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
-            SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
-            try dismissGuard()
-            try WorkerTeardown.unmountPersistentVolumes()
-            try NodeFence.releasePods()
-            return printLine("the containers go on in \(runtime): stop them there")
-        }
-        // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.
-        let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
-            .flatMap { $0.split(separator: ",").map(String.init) }
-        // The permit of fenced pods ends 20 s after the worker.
-        let seconds: Int = NodeFence.hasPods ? min(grace.seconds, 10) : grace.seconds
-        if seconds < grace.seconds { printLine("containers get only \(seconds) s, because fenced pods run here") }
-        let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
-            graceSeconds: seconds)
-        if failures.isEmpty { try NodeFence.releasePods() }
-        try dismissGuard()
-        // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
-        if MachineServices.hasSystemd {
-            _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])
-        }
-        guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
-        printLine("stopped the containers and removed their network")
-    }
-
-    private func dismissGuard() throws {
-        guard NodeFence.dismissGuard() else {
-            throw CommandFailure("fenced pods do not stop, so the watchdog will reset this machine")
-        }
+        try services.stopEverything(graceSeconds: grace.seconds)
+        printLine("This machine has no settings of a master or worker.")
     }
 }

@@ -1,23 +1,21 @@
-// `tern token`: manages the bootstrap tokens with which machines join. They are Secrets of kube-system in upstream's
-// format; the controllers delete expired ones.
-import API
-import APIClient
+// `tern token`: manages the bootstrap tokens with which machines join.
+import Admin
 import ArgumentParser
 import Controllers
 import NodeSetup
 import Operations
+import Program
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Create, list and delete the tokens with which machines join.",
         subcommands: [Create.self, List.self, Delete.self])
 
-    struct Create: AsyncParsableCommand {
+    struct Create: ReportingCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Make a token and print how a machine joins with it.")
-        @OptionGroup var cluster: ClusterAccess
         @Option(help: "How long it is valid: 30m, 24h, 7d; 0: no expiry. [default: 24h, for masters 2h]")
-        var ttl: String?
+        var ttl: TimeLength?
         @Option(help: "A description of the token.")
         var description = ""
         @Flag(help: "Print the token alone.")
@@ -28,6 +26,8 @@ struct TokenCommand: AsyncParsableCommand {
         var node: String?
         @Option(help: "How many workers may join with it. [default: any number]")
         var uses: Int?
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+        @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
         /// The token's restrictions from `--node` and `--uses`.
         private func limits() throws -> TokenLimits {
@@ -40,65 +40,40 @@ struct TokenCommand: AsyncParsableCommand {
             return TokenLimits(node: try node.map { try NodeName.normalized($0) }, uses: uses)
         }
 
-        func run() async throws {
-            let ttl = ttl ?? (join == .master ? "2h" : "24h")
-            guard let seconds = BootstrapTokenSecret.seconds(ttl) else {
-                throw ValidationError("--ttl is a time such as 30m, 1h30m or 7d, not \(ttl)")
+        func validate() throws {
+            // Less than a second must not become 0, which means no expiry.
+            guard let ttl, ttl.milliseconds != 0, ttl.milliseconds < 1000 else { return }
+            throw ValidationError("--ttl is a time such as 30m, 1h30m or 7d, from 1s on, or 0")
+        }
+
+        func report() async throws -> CommandReport {
+            let (limits, tokens) = (try limits(), JoinTokens(try cluster.target(changes: true)))
+            if quiet, join != nil {
+                printError("warning: --quiet has no effect with --join, which prints the whole command")
             }
-            let limits = try limits()
-            let connection = try cluster.open()
-            if let join {
-                let command = try await connection.joinCommand(
-                    join.service, identity: cluster.identityDirectory, seconds: seconds, description: description,
-                    limits: limits)
-                await connection.client.shutdown()
-                return printLine(command)
-            }
-            var random = SystemRandomNumberGenerator()
-            let token = BootstrapTokenSecret.random(using: &random)
-            let expiration = seconds == 0 ? nil : Timestamp.text(Timestamp.nowSeconds() + Double(seconds))
-            let secret = BootstrapTokenSecret.object(
-                token, expiration: expiration, description: description, limits: limits)
-            _ = try await connection.client.create(.secrets, namespace: "kube-system", secret)
-            await connection.client.shutdown()
-            if quiet { return printLine(token) }
-            let hash = try NodeJoin.hash(ofAuthority: connection.authorityPEM)
-            printLine("tern worker --server \(connection.servers) --token \(token) \\")
-            printLine("  --ca-cert-hash \(hash) --name $(hostname) --data-dir /var/lib/tern --node-ip ADDRESS")
+            let seconds = ttl.map { $0.milliseconds / 1000 } ?? (join == .master ? MasterTicket.secondsDefault : 86_400)
+            return try await tokens.create(
+                for: join?.service, seconds: seconds, description: description, limits: limits, showsTokenAlone: quiet)
         }
     }
 
-    struct List: AsyncParsableCommand {
+    struct List: ReportingCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the tokens.")
-        @OptionGroup var cluster: ClusterAccess
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+        @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
-        func run() async throws {
-            let connection = try cluster.open()
-            let secrets = try await connection.client.list(
-                .secrets, namespace: "kube-system",
-                ListOptions(fieldSelector: "type=\(BootstrapTokenSecret.type)")
-            ).items
-            await connection.client.shutdown()
-            printLine("TOKEN                     EXPIRES                DESCRIPTION")
-            for secret in secrets { printLine(BootstrapTokenSecret.row(secret)) }
-        }
+        func report() async throws -> CommandReport { try await JoinTokens(try cluster.target(changes: false)).list() }
     }
 
-    struct Delete: AsyncParsableCommand {
+    struct Delete: DestroyingCommand {
         static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete tokens.")
-        @OptionGroup var cluster: ClusterAccess
         @Argument(help: "Tokens, or their IDs: the part before the dot.")
         var tokens: [String]
+        @OptionGroup var consent: ConsentOptions
+        @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
         func run() async throws {
-            let connection = try cluster.open()
-            for token in tokens {
-                let id = token.split(separator: ".").first.map(String.init) ?? ""
-                try await connection.client.delete(
-                    .secrets, namespace: "kube-system", name: "bootstrap-token-\(id)", DeleteOptions())
-                printLine("token \(id) deleted")
-            }
-            await connection.client.shutdown()
+            try await JoinTokens(try cluster.target(changes: true)).delete(tokens, consent: consent.value)
         }
     }
 }

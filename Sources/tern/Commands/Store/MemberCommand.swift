@@ -1,84 +1,63 @@
-// `tern member`: lists and changes the members of the replicated store. `list` and `transfer` ask the masters of the
-// development cluster or of this machine's cluster. The other commands ask a running member at its client address, or
-// change the data of a stopped one.
-import API
+// `tern member`: lists and changes the members of the replicated store.
+import Admin
 import ArgumentParser
-import Identity
-import KVEtcd
-import NetGRPC
-import NetHTTP
-import NetPKI
-import Protobuf
-import System
+import Program
 
 struct MemberCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "member", abstract: "List, add, remove and recover members of the replicated store.",
         subcommands: [List.self, Transfer.self, Add.self, Remove.self, Promote.self, Recover.self, Certificate.self])
 
-    struct List: AsyncParsableCommand {
+    struct Options: ParsableArguments {
+        @OptionGroup(title: ClusterOptions.title) var endpoint: EndpointOptions
+        @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
+
+        func store() async throws -> StoreClient { try await endpoint.store(cluster.request(changes: true)) }
+    }
+
+    /// A member's ID in hexadecimal.
+    private static func number(_ text: String) throws -> UInt64 {
+        guard let id = UInt64(text, radix: 16) else {
+            throw ValidationError("no member's number: \(text). 'tern member list' shows them")
+        }
+        return id
+    }
+
+    struct List: ReportingCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
             abstract: "List the members of this cluster, or of the one at --endpoint.")
-        @OptionGroup var endpoint: OptionalEndpointArguments
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+        @OptionGroup(title: ClusterOptions.title) var endpoint: EndpointOptions
+        @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
-        func run() async throws {
-            if let endpoint = endpoint.ifSpecified { return try await MemberCommand.list(endpoint) }
-            let report = try await MastersReport.current()
-            let statuses = report.statuses.compactMap(\.status)
-            let leaderStatus = statuses.first { $0["name"]?.string == report.leader }
-            guard let status = leaderStatus ?? statuses.first else { throw CommandFailure("no master answers") }
-            for member in status["members"]?.elements ?? [] {
-                let leaderMark = member["isLeader"]?.bool == true ? "leader" : ""
-                let fields = [member["id"], member["name"], member["role"], member["address"]]
-                let columns: [String] = fields.map { $0?.string ?? "" }
-                printLine((columns + [leaderMark]).joined(separator: "\t"))
+        func validate() throws {
+            guard endpoint.endpoint == nil || (cluster.user.kubeconfig == nil && cluster.user.context == nil) else {
+                throw ValidationError("--endpoint names a store, which takes no --kubeconfig or --context")
             }
+        }
+
+        func report() async throws -> CommandReport {
+            guard endpoint.endpoint != nil else {
+                return try await StoreMembers.list(try cluster.target(changes: false))
+            }
+            return try await StoreMembers.list(try await endpoint.store(cluster.keys.request(changes: false)))
         }
     }
 
-    private static func list(_ endpoint: EndpointArguments) async throws {
-        var reader = ProtobufReader(try await endpoint.call("Cluster/MemberList", []))
-        while try reader.next() {
-            guard reader.field == 2 else { continue }  // MemberListResponse.members
-            var member = try reader.message()
-            var (id, name, address, role) = ("", "", "", "voter")
-            while try member.next() {
-                // The fields of etcd's Member: 1 ID, 2 name, 3 peerURLs, 5 isLearner. The witness field is Tern's own.
-                switch member.field {
-                case 1: id = String(try member.uint64(), radix: 16)
-                case 2: name = try member.string()
-                case 3: address = try member.string()
-                case 5: if try member.bool() { role = "learner" }
-                case EtcdService.witnessField: if try member.bool() { role += " witness" }
-                default: continue
-                }
-            }
-            printLine([id, name, role, address].joined(separator: "\t"))
-        }
-    }
-
-    struct Transfer: AsyncParsableCommand {
+    struct Transfer: AsyncParsableCommand, ActingCommand {
         static let configuration = CommandConfiguration(
             commandName: "transfer", abstract: "Hand leadership to another master.")
         @Argument(help: "The new leader. [default: the leader chooses]")
         var name: String?
+        @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
         func run() async throws {
-            let (clients, masters) = try await MasterClients.current()
-            for host in masters {
-                guard let status = await clients.call("GET", host, "/tern/status"), status["role"]?.string == "leader"
-                else { continue }
-                let response = await clients.call("POST", host, "/tern/transfer" + (name.map { "?to=\($0)" } ?? ""))
-                if response?["ok"]?.bool == true { return }
-                let reason = response?["error"]?.string ?? response?["message"]?.string
-                throw CommandFailure(reason ?? "\(host.name) did not answer")
-            }
-            throw CommandFailure("no master leads")
+            try await StoreMembers.transferLeadership(to: name, try cluster.target(changes: true))
         }
     }
 
-    struct Add: AsyncParsableCommand {
+    struct Add: ReportingCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
             abstract: """
@@ -94,80 +73,45 @@ struct MemberCommand: ParsableCommand {
                 Add a witness: a member that votes but stores no keys. A cluster can have one witness at most, and \
                 must also have at least two members that store data.
                 """) var witness = false
-        @OptionGroup var endpoint: EndpointArguments
+        @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+        @OptionGroup var options: Options
 
-        func run() async throws {
-            var request = ProtobufWriter()
-            request.strings(1, [peerURL])  // MemberAddRequest.peerURLs
-            request.bool(2, learner)  // MemberAddRequest.isLearner
-            request.bool(EtcdService.witnessField, witness)
-            let response = try await endpoint.call("Cluster/MemberAdd", request.bytes)
-            // Prints the new member's ID: field 1 of MemberAddResponse.member, which is field 2.
-            var reader = ProtobufReader(response)
-            while try reader.next() {
-                guard reader.field == 2 else { continue }
-                var member = try reader.message()
-                while try member.next() { if member.field == 1 { printLine(String(try member.uint64(), radix: 16)) } }
-            }
+        func report() async throws -> CommandReport {
+            try await StoreMembers.add(peerURL, isLearner: learner, isWitness: witness, try await options.store())
         }
     }
 
-    struct Remove: AsyncParsableCommand {
+    struct Remove: DestroyingCommand {
         static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a member permanently.")
         @Argument(help: "The member's ID, as 'tern member list' or 'etcdctl member list' shows it.") var id: String
-        @OptionGroup var endpoint: EndpointArguments
+        @OptionGroup var consent: ConsentOptions
+        @OptionGroup var options: Options
 
-        func run() async throws { _ = try await endpoint.call("Cluster/MemberRemove", memberRequest(id)) }
+        func run() async throws {
+            try await StoreMembers.remove(try number(id), try await options.store(), consent: consent.value)
+        }
     }
 
-    struct Certificate: ParsableCommand {
+    struct Certificate: ReportingCommand {
         static let configuration = CommandConfiguration(
             commandName: "certificate",
             abstract: "Write a client certificate for a master's store, for tools such as etcdctl.",
             discussion: "Makes ca.crt, client.crt and client.key: for --cacert, --cert and --key.")
-        @Option(help: "The cluster's identity directory. [default: this master's]") var pkiDir: String?
-        @Option(help: "The output directory; existing files are overwritten.") var output = "."
+        @Option(help: "The directory for the files; existing ones are overwritten.") var directory = "."
         @Option(help: "The client's name, as logs show it.") var name = "tern-admin"
+        @Option(name: .customShort("o", allowingJoined: true), help: .form) var form: CommandReport.Form = .text
+        @OptionGroup(title: ClusterOptions.title) var cluster: IdentityOptions
 
-        func run() throws {
-            guard let directory = try pkiDir ?? InstalledMaster.current()?.identity else {
-                throw CommandFailure("this machine has no master: name the identity directory, --pki-dir")
-            }
-            let identity = try ClusterIdentity(existing: directory)
-            let issued = try identity.storeClientCertificate(name: name)
-            try Files.makeDirectory(output, mode: 0o700)
-            try PrivateFile.write(identity.storeCA.certificatePEM, to: "\(output)/ca.crt", mode: 0o644)
-            try PrivateFile.write(issued.certificatePEM, to: "\(output)/client.crt", mode: 0o644)
-            try PrivateFile.write(issued.keyPEM, to: "\(output)/client.key")
-            printLine("--cacert \(output)/ca.crt --cert \(output)/client.crt --key \(output)/client.key")
+        func report() throws -> CommandReport {
+            try StoreMembers.writeCertificate(name: name, to: directory, try cluster.target(changes: true))
         }
     }
 
-    struct Promote: AsyncParsableCommand {
+    struct Promote: AsyncParsableCommand, ActingCommand {
         static let configuration = CommandConfiguration(commandName: "promote", abstract: "Make a learner a voter.")
         @Argument(help: "The member's ID.") var id: String
-        @OptionGroup var endpoint: EndpointArguments
+        @OptionGroup var options: Options
 
-        func run() async throws { _ = try await endpoint.call("Cluster/MemberPromote", memberRequest(id)) }
-    }
-}
-
-/// Encodes a MemberRemoveRequest or MemberPromoteRequest. `text` is the member's ID in hexadecimal.
-private func memberRequest(_ text: String) throws -> [UInt8] {
-    guard let id = UInt64(text, radix: 16) else { throw ValidationError("no member's number: \(text)") }
-    var request = ProtobufWriter()
-    request.uint64(1, id)
-    return request.bytes
-}
-
-extension EndpointArguments {
-    /// Makes one unary etcd call, such as `Cluster/MemberList`, to a running member.
-    func call(_ method: String, _ request: [UInt8]) async throws -> [UInt8] {
-        let channel = try channel()
-        do throws(GRPCStatus) {
-            let response = try await channel.unary("/etcdserverpb.\(method)", request)
-            await channel.close()
-            return response
-        } catch { throw CommandFailure(error.message) }
+        func run() async throws { try await StoreMembers.promote(try number(id), try await options.store()) }
     }
 }

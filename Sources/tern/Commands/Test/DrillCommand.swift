@@ -1,24 +1,15 @@
-// `tern drill`: fail-over tests on an installed cluster. `DrillRun` has the clients and the checks; this file has the
-// faults, and the conditions under which they may strike.
+// `tern drill`: fail-over tests on a running cluster.
 import API
-import APIClient
+import Admin
 import ArgumentParser
 import ChaosCore
 import Drill
-import Glibc
-import Identity
-import Logging
-import NIOCore
-import NIOPosix
-import NetBalancer
-import NetHTTP
-import NetPKI
+import Machine
 import NodeSetup
-import NodeTrials
-import Operations
+import Program
 import System
 
-struct DrillCommand: AsyncParsableCommand {
+struct DrillCommand: ReportingCommand, DestroyingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "drill", abstract: "Test that this cluster survives the failure of a master.",
         discussion: """
@@ -27,11 +18,10 @@ struct DrillCommand: AsyncParsableCommand {
             by a timer on its machine. Exits with 1 unless all passed.
             """)
 
-    @Flag(help: "Do not ask for a confirmation.") var yes: Bool = false
     @Option(help: "Also take this worker's machine off the network for 12 s.") var worker: String?
-    @Option(help: "How long the leader is frozen or cut off.") var faultTime: DurationArgument = DurationArgument(
+    @Option(help: "How long the leader is frozen or cut off.") var faultTime: TimeLength = TimeLength(
         seconds: 5)
-    @Option(help: "The longest pause of writes that passes.") var pauseMax: DurationArgument = DurationArgument(
+    @Option(help: "The longest pause of writes that passes.") var pauseMax: TimeLength = TimeLength(
         seconds: 4)
     @Option(help: "Any image that every worker has; the test pods run nothing of it.") var image: String = PauseImage
         .reference
@@ -40,33 +30,14 @@ struct DrillCommand: AsyncParsableCommand {
     @Option(help: "A shell command that exits with 0 while your application works; may be repeated.")
     var check: [String] = []
     @Option(help: "An attempt of --url or --check fails after this time, in whole seconds.")
-    var checkTimeout: DurationArgument = DurationArgument(seconds: 2)
+    var checkTimeout: TimeLength = TimeLength(seconds: 2)
     @Option(help: "How long a --url or --check may fail under one fault.")
-    var outageMax: DurationArgument = DurationArgument(seconds: 4)
+    var outageMax: TimeLength = TimeLength(seconds: 4)
     @Option(help: "Write the results as JUnit XML to this file.") var junit: String?
-    @Option(help: "Write a page with the timeline to this file.") var report: String?
-    @Option(name: .shortAndLong, help: "The form of the results.") var output: DoctorCommand.Output = .text
-    @OptionGroup var access: ClusterAccess
-
-    /// The node becomes NotReady, and is back before its pods are evicted or fenced.
-    private static let workerSeconds: Int = 12
-    private static let mastersMin: Int = 3
-    private static let healSeconds: Int = 120
-    /// The holder of the shared address is frozen at least so long, which is time enough for the address to move.
-    private static let holderSecondsMin: Int = 5
-
-    private struct Fault {
-        let name: String
-        /// nil: leadership moves.
-        var action: MachineControl.Action?
-        /// nil: the master that leads at that time.
-        var member: MemberVersion?
-        var seconds: Int = 1
-        /// It strikes the master that holds the shared address at that time, and not the leader.
-        var movesAddress: Bool = false
-
-        var restarts: Bool { action == .restart || action == .kill }
-    }
+    @Option(name: .customLong("report"), help: "Write a page with the timeline to this file.") var page: String?
+    @OptionGroup var consent: ConsentOptions
+    @Option(name: .output, help: .form) var form: CommandReport.Form = .text
+    @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 
     func validate() throws {
         guard (1...MachineControl.secondsMax).contains(faultTime.seconds), pauseMax.milliseconds > 0 else {
@@ -85,276 +56,27 @@ struct DrillCommand: AsyncParsableCommand {
             + check.map { try ApplicationProbe(command: $0, timeoutSeconds: checkTimeout.seconds) }
     }
 
-    func run() async throws {
+    func report() async throws -> CommandReport {
         let result: DrillReport
-        do { result = try await drill() } catch {
-            if output == .json { printLine(DrillReport.tree(refusal: "\(error)").text) }
+        do { result = try await drill() } catch let end as CommandEnd { throw end } catch {
+            if form == .json { Terminal.printDocument(DrillReport.tree(refusal: "\(error)").text) }
             if let junit { try Files.writeInPlace(Array(DrillReport.junit(refusal: "\(error)").utf8), to: junit) }
             throw error
         }
-        printLine(output == .json ? result.tree.text : result.text)
-        if let report { try Files.writeInPlace(Array(result.html.utf8), to: report) }
+        if let page { try Files.writeInPlace(Array(result.html.utf8), to: page) }
         if let junit { try Files.writeInPlace(Array(result.junit.utf8), to: junit) }
-        guard result.hasPassed else { throw ExitCode(1) }
+        return CommandReport(result.text, result.tree, status: result.hasPassed ? .success : .failure)
     }
 
-    /// Throws only before the first fault.
     private func drill() async throws -> DrillReport {
-        if let report { try Self.requireWritable(report) }
-        if let junit { try Self.requireWritable(junit) }
-        let machines: ClusterMachines = try connect()
-        let (masters, workers) = try await Repetition.answer { try await members(onceWhole: machines) }
-        guard masters.count >= Self.mastersMin else {
-            throw CommandFailure("a drill needs three masters: this cluster has \(masters.count), and would stop")
-        }
-        let address: String? = try await Repetition.answer {
-            try await machines.connection.controlPlaneNames().sharedAddress?.description
-        }
-        let faults: [Fault] = try faults(masters, workers, hasAddress: address != nil)
-        let places: [Canary.Place] = try await survey(masters + workers, machines)
-        for master in masters { try await requireNoUpgrade(of: master, machines) }
-        let subject = DrillReport.Subject(
-            masters: masters.map { ($0.name, $0.host) },
-            authority: try NodeJoin.hash(ofAuthority: machines.connection.authorityPEM),
-            versions: masters.compactMap(Self.program), sharedAddress: address)
-        try confirm(faults)
-        for probe in try probes() { try await probe.requireWorking() }
-        Signals.installHandlers()
-        let drill: Task<DrillReport, any Error> = Task {
-            let (record, steps) = try await perform(faults, masters, places, address, machines)
-            return DrillReport(subject, record, steps)
-        }
-        Task {
-            await Signals.wait()
-            for number in [SIGINT, SIGTERM] { signal(number, SIG_DFL) }
-            drill.cancel()
-        }
-        return try await drill.value
-    }
-
-    /// The members as one look finds them. Throws unless that same look finds the cluster whole, or too small for a
-    /// drill: a master that did not answer would have no version.
-    private func members(
-        onceWhole machines: ClusterMachines
-    ) async throws -> (masters: [MemberVersion], workers: [MemberVersion]) {
-        let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
-        let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }
-        guard masters.count >= Self.mastersMin else { return (masters, []) }
-        let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        let untold: String? = facts.first { $0.version == nil }.map { "master \($0.name) does not tell its version" }
-        if let trouble = machines.trouble(facts, nodes) ?? untold {
-            throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
-        }
-        return (masters.sorted { $0.name < $1.name }, nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) })
-    }
-
-    private func facts(
-        of member: MemberVersion, _ machines: ClusterMachines, withInstalled: Bool = false
-    ) async throws -> JSON? {
-        try await Repetition.answer { try await machines.facts(of: member, withInstalled: withInstalled) }
-    }
-
-    /// Leaves the file as it is, because the drill may not take place.
-    static func requireWritable(_ path: String) throws {
-        guard !Files.isDirectory(path) else { throw FileError("write", path, EISDIR) }
-        let folder: String = path.utf8.contains(UInt8(ascii: "/")) ? Files.parent(of: path) + "/" : "."
-        guard Glibc.access(Files.exists(path) ? path : folder, W_OK) == 0 else { throw FileError("write", path) }
-    }
-
-    private static func program(of master: MemberVersion) -> String? {
-        master.version.map { UpgradePlan.name($0, master.build) }
-    }
-
-    private func requireNoUpgrade(of master: MemberVersion, _ machines: ClusterMachines) async throws {
-        let installed: String? = try await facts(of: master, machines, withInstalled: true)?["installed"]?.string
-        let refusal: String? = PendingUpgrade.refusal(
-            master: master.name, running: Self.program(of: master), installed: installed)
-        if let refusal { throw CommandFailure(refusal) }
-    }
-
-    private func connect() throws -> ClusterMachines {
-        guard access.pkiDir == nil, let layout = try Layout.administered() else {
-            return ClusterMachines(
-                identity: try access.identityDirectory, connection: try access.open(), environment: .machines)
-        }
-        try layout.enterNetwork()
-        return ClusterMachines(
-            identity: layout.pki, connection: try layout.connectToMasters(), environment: .development)
-    }
-
-    private func faults(_ masters: [MemberVersion], _ workers: [MemberVersion], hasAddress: Bool) throws -> [Fault] {
-        var faults: [Fault] =
-            [Fault(name: "move leadership")]
-            + masters.map { Fault(name: "restart a master", action: .restart, member: $0) }
-        faults += [
-            Fault(name: "kill the leader", action: .kill),
-            Fault(name: "freeze the leader", action: .freeze, seconds: faultTime.seconds),
-            Fault(name: "cut off the leader", action: .cutOff, seconds: faultTime.seconds)
-        ]
-        if hasAddress {
-            let seconds: Int = max(faultTime.seconds, Self.holderSecondsMin)
-            faults.append(Fault(name: "freeze address holder", action: .freeze, seconds: seconds, movesAddress: true))
-        }
-        guard let worker else { return faults }
-        guard let member = workers.first(where: { $0.name == worker }) else {
-            throw CommandFailure("the cluster has no Tern worker '\(worker)'")
-        }
-        guard workers.count > 1 else { throw CommandFailure("\(worker) is the only worker: nothing would serve") }
-        guard try !MachineAddress.isLocal(member.host) else {
-            throw CommandFailure("\(worker) is this machine: run the drill on another master")
-        }
-        return faults + [Fault(name: "cut off a worker", action: .cutOff, member: member, seconds: Self.workerSeconds)]
-    }
-
-    /// Throws unless every target takes faults. Returns where the canary runs.
-    private func survey(_ members: [MemberVersion], _ machines: ClusterMachines) async throws -> [Canary.Place] {
-        var places: [Canary.Place] = []
-        for member in members {
-            let subject: String = "\(member.role.rawValue) \(member.name)"
-            guard let facts = try await self.facts(of: member, machines) else {
-                throw CommandFailure("\(subject) runs a build without drills: tern upgrade plan")
-            }
-            if facts["drills"] != true, member.role == .master || member.name == worker {
-                throw CommandFailure("\(subject) runs with --no-drills")
-            }
-            guard member.role == .worker else { continue }
-            places.append(
-                Canary.Place(
-                    node: member.name, program: facts["program"]?.string ?? "",
-                    libraries: facts["libraries"]?.elements.compactMap(\.string) ?? []))
-        }
-        return places
-    }
-
-    private func confirm(_ faults: [Fault]) throws {
-        if yes { return }
-        let lines: [String] = faults.map { "  \($0.name)\($0.member.map { " (\($0.name))" } ?? "")\n" }
-        printError("The drill will, one after the other:\n\(lines.joined())Type 'yes' to begin:")
-        guard readLine() == "yes" else { throw CommandFailure("not confirmed, so nothing was done; scripts use --yes") }
-    }
-
-    private func perform(
-        _ faults: [Fault], _ masters: [MemberVersion], _ places: [Canary.Place], _ address: String?,
-        _ machines: ClusterMachines
-    ) async throws -> (RunRecord, [DrillStep]) {
-        let tls: ClientTLS = try Self.administratorTLS(machines.identity)
-        let shared: AddressClient? = address.map { Self.addressClient($0, port: masters[0].port, tls) }
-        let balancer: Balancer = Self.balancer(masters, tls)
-        defer { withExtendedLifetime(balancer) {} }
-        let port: Int = try await balancer.listen(host: "127.0.0.1", port: 0)
-        let run: DrillRun = try await DrillRun(
-            pauseMax: Int(pauseMax.milliseconds), masters: masters.count, address: shared
-        ) {
-            try ClusterAccess(identity: machines.identity, servers: ["127.0.0.1:\(port)"]).open().client
-        }
-        var obstacle: String?
-        var stage: String = "start the test pods"
-        do {
-            try await run.start(at: places, image: image)
-            let probes: [ApplicationProbe] = try probes()
-            run.watch(probes, outageMax: Int(outageMax.milliseconds))
-            if output == .text { printLine(DrillStep.heading(hasAddress: address != nil, hasProbes: !probes.isEmpty)) }
-            for fault in faults {
-                stage = fault.name
-                let step: DrillStep = try await strike(fault, masters, machines, run)
-                if output == .text { printLine(step.line) }
-                if step.endsDrill { break }
-            }
-        } catch { obstacle = Task.isCancelled ? "it was interrupted" : "at '\(stage)': \(error)" }
-        let command: String = (["tern"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
-        let record: RunRecord = await run.judge(command: command, obstacle: obstacle)
-        do { try await run.close() } catch {
-            printError("the cluster removes the Job kube-system/\(Canary.name) later: \(error)")
-        }
-        return (record, run.steps)
-    }
-
-    private func strike(
-        _ fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun
-    ) async throws -> DrillStep {
-        if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) {
-            throw CommandFailure("the cluster could not bear the next fault: \(trouble)")
-        }
-        let member: MemberVersion = try await target(of: fault, masters, machines, run)
-        // A package may have been installed since the drill began.
-        if fault.restarts { try await requireNoUpgrade(of: member, machines) }
-        let start: JSON? = try await facts(of: member, machines)?["start"]
-        return try await run.strike(
-            fault.name, member.name, touchesWorkers: member.role == .worker, movesAddress: fault.movesAddress
-        ) {
-            if let action = fault.action {
-                try await machines.ask(member, to: action, seconds: fault.seconds)
-            } else {
-                try await moveLeadership(from: member, machines)
-            }
-            try await Task.sleep(for: .milliseconds(1000 * fault.seconds + 300))
-        } heal: {
-            if let trouble = try await machines.waitUntilWhole(
-                seconds: Self.healSeconds, restarted: fault.restarts ? (member, start) : nil)
-            {
-                return trouble
-            }
-            guard fault.action != nil else { return nil }
-            return try await facts(of: member, machines)?["failure"]?.string.map { "the fault did not strike: \($0)" }
-        }
-    }
-
-    private func target(
-        of fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun
-    ) async throws -> MemberVersion {
-        if let named = fault.member { return named }
-        guard fault.movesAddress else { return try await leader(among: masters, machines) }
-        let name: String? = try await run.addressHolder()
-        guard let holder = masters.first(where: { $0.name == name }) else {
-            throw CommandFailure("the shared address leads to no master of this cluster")
-        }
-        return holder
-    }
-
-    private func leader(among masters: [MemberVersion], _ machines: ClusterMachines) async throws -> MemberVersion {
-        try await Repetition.answer {
-            let name: String? = try await machines.connection.fetchJSON("/tern/status", "its state")["leader"]?.string
-            guard let leader = masters.first(where: { $0.name == name }) else {
-                throw CommandFailure("no master leads")
-            }
-            return leader
-        }
-    }
-
-    /// A successor on a busy machine can miss its turn.
-    private func moveLeadership(from member: MemberVersion, _ machines: ClusterMachines, attempts: Int = 3) async throws
-    {
-        do { _ = try await machines.send("POST", "/tern/transfer", to: member) } catch  where attempts > 1 {
-            printError("trying again: \(error)")
-            try await Task.sleep(for: .seconds(1))
-            try await moveLeadership(from: member, machines, attempts: attempts - 1)
-        }
-    }
-
-    private static func administratorTLS(_ directory: String) throws -> ClientTLS {
-        let identity: ClusterIdentity = try ClusterIdentity(existing: directory)
-        return try ClientTLS(
-            trustRootsPEM: identity.clusterCA.certificatePEM,
-            identity: try TLSIdentity(try identity.administratorCertificate(name: Administrator.name)))
-    }
-
-    private static var logger: Logger { Logger(label: "tern.drill") { _ in SwiftLogNoOpLogHandler() } }
-
-    /// The clients reach the masters as workers and pods do.
-    private static func balancer(_ masters: [MemberVersion], _ tls: ClientTLS) -> Balancer {
-        let group: MultiThreadedEventLoopGroup = .singleton
-        let probe: TermProbe = TermProbe(
-            HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger))
-        return Balancer(
-            backends: masters.map { Backend(host: $0.host, port: $0.port) }, listenGroup: group,
-            probe: probe.check(_:within:), logger: logger)
-    }
-
-    private static func addressClient(_ address: String, port: Int, _ tls: ClientTLS) -> AddressClient {
-        AddressClient(address: address) {
-            var configuration = RESTClientConfiguration(servers: ["https://\(address.bracketed):\(port)"], tls: tls)
-            configuration.timeout = .seconds(5)
-            return try RESTClient(configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-        }
+        for path in [page, junit].compactMap(\.self) { try requireWritable(path) }
+        var drill = ClusterDrill(image: image)
+        (drill.worker, drill.faultSeconds, drill.probes, drill.printsSteps) = (
+            worker, faultTime.seconds, try probes(), form == .text
+        )
+        (drill.pauseMillisecondsMax, drill.outageMillisecondsMax) = (
+            Int(pauseMax.milliseconds), Int(outageMax.milliseconds)
+        )
+        return try await drill.run(on: try cluster.target(changes: true), consent: consent.strictValue)
     }
 }

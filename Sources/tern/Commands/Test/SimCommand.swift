@@ -3,14 +3,16 @@
 import API
 import ArgumentParser
 import Glibc
+import Program
 import System
 
-struct SimCommand: ParsableCommand {
+struct SimCommand: ServingCommand {
     /// The mixes of faults that the store's simulator knows.
     enum Weather: String, ExpressibleByArgument {
         case mixed, storm, fog, rot, siege, busy, crawl
     }
 
+    private static let stepsDefault: Int = 8_000
     static let configuration = CommandConfiguration(
         commandName: "sim", abstract: "Simulate clusters under faults; the same seed gives the same run.")
     @Option(help: "The first seed.")
@@ -18,7 +20,7 @@ struct SimCommand: ParsableCommand {
     @Option(help: "How many runs to simulate, each with the next seed.")
     var count: UInt64 = 1
     @Option(help: "Steps of each run.")
-    var steps: Int = 8_000
+    var steps: Int = stepsDefault
     @Option(
         help: """
             Which faults to simulate. mixed: all kinds. storm: faults on each new leader. fog: network delays longer \
@@ -30,6 +32,12 @@ struct SimCommand: ParsableCommand {
     var trace = false
     @Flag(help: "Simulate masters, nodes and users instead of the store. Takes --seed and --count; needs tern-sim.")
     var cluster = false
+
+    func validate() throws {
+        guard !cluster || (steps == Self.stepsDefault && weather == .mixed && !trace) else {
+            throw ValidationError("--cluster takes only --seed and --count")
+        }
+    }
 
     func run() throws {
         if cluster {
@@ -58,6 +66,6 @@ struct SimCommand: ParsableCommand {
         let program: String = places.first { Files.exists($0) } ?? places[0]
         execv(program, ([program] + arguments).map { strdup($0) } + [nil])
         printError("\(program) does not start: \(String(cString: strerror(errno))). \(advice)")
-        throw ExitCode.failure
+        throw CommandEnd(.failure)
     }
 }

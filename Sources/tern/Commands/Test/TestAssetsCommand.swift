@@ -2,9 +2,11 @@
 import ArgumentParser
 import Controllers
 import Envtest
+import Program
+import Services
 import System
 
-struct TestAssetsCommand: ParsableCommand {
+struct TestAssetsCommand: ActingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "assets", abstract: "Write a folder for KUBEBUILDER_ASSETS, so that envtest suites run on Tern.",
         discussion: "Prints the folder's full path: KUBEBUILDER_ASSETS=$(tern test assets bin/tern) go test ./...")

@@ -1,8 +1,10 @@
 // `tern test`: a user's program under faults, on clusters that last only as long as the command.
 import ArgumentParser
 import ChaosCore
+import DevCluster
 import Glibc
 import LocalHosts
+import Program
 import System
 import TestCluster
 
@@ -17,7 +19,7 @@ struct TestCommand: AsyncParsableCommand {
         ], defaultSubcommand: TestRunCommand.self)
 }
 
-struct TestRunCommand: AsyncParsableCommand {
+struct TestRunCommand: AsyncParsableCommand, ServingCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Run a command on a new cluster, first without faults and then once for each.",
         discussion: """
@@ -43,9 +45,9 @@ struct TestRunCommand: AsyncParsableCommand {
     @Option(help: "A RESOURCE or RESOURCE:FIELD that the verdicts pass over; repeatable.")
     var ignore: [String] = []
     @Option(help: "How long the operator may take after the command and the fault have ended.")
-    var settle: DurationArgument = DurationArgument(seconds: 90)
+    var settle: TimeLength = TimeLength(seconds: 90)
     @Option(help: "How long the command may take in one round.")
-    var timeout: DurationArgument = DurationArgument(seconds: 600)
+    var timeout: TimeLength = TimeLength(seconds: 600)
     @Option(help: "Write the rounds to this file as JUnit XML.")
     var junit: String?
     @Option(help: "Write a report to this file as one HTML page.")
@@ -61,7 +63,7 @@ struct TestRunCommand: AsyncParsableCommand {
         guard settle.milliseconds > 0, timeout.milliseconds > 0 else {
             throw CommandFailure("--settle and --timeout must be above 0")
         }
-        for path in [junit, report].compactMap(\.self) { try DrillCommand.requireWritable(path) }
+        for path in [junit, report].compactMap(\.self) { try requireWritable(path) }
         let targets = FaultTargets(masters: masters, workers: nodes, .test(hasOperator: operatorScript != nil))
         let plan = try TestPlan(faults, seed: seed ?? .random(in: 1...999_999), targets: targets)
         var settings = TestSettings(plan: plan, command: command, exemptions: try Exemptions(ignore))
@@ -77,9 +79,9 @@ struct TestRunCommand: AsyncParsableCommand {
         do { settings = try self.settings() } catch { throw ValidationError("\(error)") }
         var ending = TestReport.Ending.ternFailed
         do { ending = try await Signals.cancelling { try await test(settings) } } catch is CancellationError {
-            throw ExitCode(128 + SIGINT)
+            throw CommandEnd(.interrupted)
         } catch { printError("tern test: Tern failed: \(error)") }
-        if ending != .passed { throw ExitCode(ending.rawValue) }
+        if ending != .passed { throw CommandEnd(ending == .ternFailed ? .ternFailed : .failure) }
     }
 
     private func test(_ settings: TestSettings) async throws -> TestReport.Ending {
@@ -99,7 +101,7 @@ struct TestRunCommand: AsyncParsableCommand {
     }
 }
 
-struct TestSweepCommand: ParsableCommand {
+struct TestSweepCommand: ActingCommand {
     static let configuration = CommandConfiguration(
         commandName: "sweep", abstract: "Remove the processes and files of a test that was killed.",
         shouldDisplay: false)

@@ -1,10 +1,12 @@
 // `tern fault`: one fault that ends by itself, at a moment that the caller chooses.
 import ArgumentParser
 import ChaosCore
+import DevCluster
 import Glibc
+import Program
 import TestCluster
 
-struct TimedFaultCommand: AsyncParsableCommand {
+struct TimedFaultCommand: AsyncParsableCommand, ActingCommand {
     static let configuration = CommandConfiguration(
         commandName: "fault", abstract: "Strike with a fault and heal it: tern fault kill@leader --for 15s",
         discussion: """
@@ -23,13 +25,16 @@ struct TimedFaultCommand: AsyncParsableCommand {
     @Argument(help: "The fault. After @: leader, follower, master, masters, worker, workers, all, or a host.")
     var fault: String
     @Option(name: .customLong("for"), help: "How long it lasts. [default: 5s for masters, 25s for workers]")
-    var length: DurationArgument?
+    var length: TimeLength?
     @Flag(help: "Inside a test: return as soon as the fault acts.")
     var noWait: Bool = false
 
     func run() async throws {
         let text = fault + (length.map { ":\($0.milliseconds)ms" } ?? "")
-        guard let path = getenv(TestDirectory.variable) else { return try await strikeDevelopmentCluster(text) }
+        guard let path = getenv(TestDirectory.variable) else {
+            guard !noWait else { throw CommandFailure("--no-wait needs 'tern test': here this command ends the fault") }
+            return try await FaultableCluster.strike(text)
+        }
         let directory = try TestDirectory(existing: String(cString: path))
         let cluster = try FaultableCluster(try Layout(baseDirectory: directory.path))
         try await FaultRequest.send(text, to: directory, tls: cluster.administrator) { title in
@@ -38,22 +43,4 @@ struct TimedFaultCommand: AsyncParsableCommand {
         }
     }
 
-    private func strikeDevelopmentCluster(_ text: String) async throws {
-        guard !noWait else { throw CommandFailure("--no-wait needs 'tern test': here this command ends the fault") }
-        let layout = try Layout.current()
-        let targets = FaultTargets(
-            masters: layout.masters.count, workers: layout.workers.count, .development(hasCables: !layout.isOnLoopback))
-        let fault = try targets.fault(text)
-        guard case .host(let choice) = fault.kind else { preconditionFailure("\(fault) was accepted outside a test") }
-        try layout.enterNetwork()
-        let cluster = try FaultableCluster(layout)
-        let hosts = try HostFaults(cluster, targets, tls: cluster.administrator)
-        do {
-            try await Signals.cancelling {
-                try await hosts.strike(choice, milliseconds: fault.milliseconds, seed: .random(in: 0 ... .max)) {
-                    printLine("\(fault) (\($0.joined(separator: " ")))")
-                }
-            }
-        } catch is CancellationError { throw ExitCode(128 + SIGINT) }
-    }
 }

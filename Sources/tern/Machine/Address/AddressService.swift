@@ -3,17 +3,18 @@
 import API
 import Network
 import Operations
+import Program
 import System
 
-struct AddressService {
+package struct AddressService {
     /// The master's runtime directory.
     private let directory: String
     private var lastWriteError: FileError?
 
-    init(directory: String) { self.directory = directory }
+    package init(directory: String) { self.directory = directory }
 
     /// Ends when the master offers this address no more. systemd starts it again for the next offer.
-    mutating func run() throws {
+    package mutating func run() throws {
         guard let address = try offer()?.address else { return }
         do {
             while try serve(address) { printError("the device of \(address) has changed") }

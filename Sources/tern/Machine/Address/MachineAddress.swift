@@ -4,9 +4,10 @@ import Glibc
 import Network
 import NodeSetup
 import Operations
+import Program
 import System
 
-enum MachineAddress {
+package enum MachineAddress {
     /// IFF_UP of netdevice(7).
     private static let upFlag: UInt32 = 1
 
@@ -20,7 +21,7 @@ enum MachineAddress {
     }
 
     /// The machine's name in the cluster: the one that the operator gave, else its host name.
-    static func name(_ requested: String?) throws -> String {
+    package static func name(_ requested: String?) throws -> String {
         if let requested { return try NodeName.normalizedMachineName(requested) }
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, buffer.count - 1) == 0 else {
@@ -33,7 +34,7 @@ enum MachineAddress {
     /// Returns the given address after validating it. Without one, picks this machine's address that has a route to
     /// `peerHost`, or else an address of `family`. Addresses in `excludedRanges` are skipped, because they belong to
     /// pods and Services.
-    static func resolve(
+    package static func resolve(
         _ requested: String?, towards peerHost: String? = nil, family: IPFamily = .v4,
         excluding excludedRanges: [CIDR] = []
     ) throws -> String {
@@ -52,7 +53,7 @@ enum MachineAddress {
     }
 
     /// This machine's addresses and routes, from which `AddressChoice` picks an address.
-    static func choice(excluding excludedRanges: [CIDR]) throws -> AddressChoice {
+    package static func choice(excluding excludedRanges: [CIDR]) throws -> AddressChoice {
         let tableV6 = "/proc/net/ipv6_route"
         return AddressChoice(
             candidates: candidates().filter { candidate in !excludedRanges.contains { $0.contains(candidate.address) }
@@ -96,5 +97,26 @@ enum MachineAddress {
         default: return nil
         }
         return IPAddress(bytes: Array(UnsafeRawBufferPointer(start: pointer, count: byteRange.upperBound)[byteRange]))
+    }
+}
+
+extension MachineAddress {
+    /// Whether this machine has the address. A host name counts as local.
+    package static func isLocal(_ address: String) throws -> Bool {
+        guard let address = IPAddress(address) else { return true }
+        return try address.isLoopback || LocalAddresses.all().contains(address)
+    }
+
+    /// Describes the problem if this machine no longer has its master's address. Returns nil if the machine has the
+    /// address, or if the address is a host name. Behind NAT the mismatch is harmless, as long as the master is
+    /// reachable at that address.
+    package static func problem(ofMaster address: String) throws -> (trouble: String, remedy: String)? {
+        guard let parsed = IPAddress(address), try !isLocal(address) else { return nil }
+        let newAddress: String
+        do { newAddress = try resolve(nil, family: parsed.family) } catch is CommandFailure { newAddress = "NEW" }
+        return (
+            "this machine has no address \(address), by which the others know its master",
+            "if the address has changed: tern init --advertise-address \(newAddress)"
+        )
     }
 }

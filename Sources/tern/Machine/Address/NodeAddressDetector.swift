@@ -8,19 +8,25 @@ import Network
 import Operations
 import System
 
-struct NodeAddressDetector {
+package struct NodeAddressDetector {
     private static let checkInterval: Duration = .seconds(3)
     /// After this many checks (one minute), an address in another subnet is accepted.
     private static let uncertainChecksMax = 20
     /// The file that stores the last address, for a machine whose network is not up yet.
-    let file: String
+    package let file: String
     /// A master; the address with a route to it is preferred.
-    let master: Backend?
+    package let master: Backend?
     /// The CIDRs of pods and Services. The machine's addresses in these ranges are never chosen.
     let excludedRanges: [CIDR]
 
+    package init(file: String, master: Backend?, excludedRanges: [CIDR]) {
+        self.file = file
+        self.master = master
+        self.excludedRanges = excludedRanges
+    }
+
     /// Returns the address to use now, and saves it. Falls back to the saved address if no other one is found.
-    func find() throws -> String {
+    package func find() throws -> String {
         guard Files.exists(file), let saved = IPAddress(try Files.text(file)) else {
             let detected = try MachineAddress.resolve(nil, towards: master?.host, excluding: excludedRanges)
             try Files.write(detected, to: file)
@@ -40,7 +46,7 @@ struct NodeAddressDetector {
     /// Returns once the machine has lost `currentAddress` and has a replacement. An uncertain replacement counts only
     /// after `uncertainChecksMax` checks, because the old address may return (for example after a cable change) and
     /// another network may not lead to the cluster.
-    func waitForChange(from currentAddress: String, _ logger: Logger) async {
+    package func waitForChange(from currentAddress: String, _ logger: Logger) async {
         // `interface` is the one on which the address was last seen; a replacement on it is preferred.
         var (interface, checksWithoutAddress): (String?, Int) = (nil, 0)
         while !Task.isCancelled {

@@ -4,11 +4,12 @@ import NIOCore
 import NIOPosix
 import NetBalancer
 import Operations
+import Program
 import System
 
-enum HardwareReport {
+package enum HardwareReport {
     /// Prints the median of three synced writes.
-    static func disk(_ directory: String) throws {
+    package static func disk(_ directory: String) throws {
         let path: String = "\(directory)/sync-probe"
         let file: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw FileError("open", path) }
@@ -25,7 +26,7 @@ enum HardwareReport {
         printLine(HardwareVerdict.disk(syncSeconds: times.sorted()[1] / .seconds(1)))
     }
 
-    static func links(to masters: [Backend], from role: ServiceFlags.Role) async {
+    package static func links(to masters: [Backend], from role: ServiceFlags.Role) async {
         for master in masters {
             do {
                 printLine(HardwareVerdict.link(to: master.host, seconds: try await roundTrip(to: master), from: role))

@@ -2,11 +2,12 @@
 import API
 import NodeSetup
 import Operations
+import Program
 import System
 
-enum MachineFirewall {
+package enum MachineFirewall {
     /// Prints the problems and the commands that fix them.
-    static func printProblems(_ settings: ServiceFlags) {
+    package static func printProblems(_ settings: ServiceFlags) {
         for finding in findings(settings) {
             guard let trouble = finding.trouble else { continue }
             printLine("\(finding.subject): \(trouble)" + (finding.remedy.map { "\n  -> \($0)" } ?? ""))
@@ -15,7 +16,7 @@ enum MachineFirewall {
 
     /// Prints the command that opens this service's ports, if ufw or firewalld is active and has no rule for some of
     /// them.
-    static func printPortCommand(_ settings: ServiceFlags) {
+    package static func printPortCommand(_ settings: ServiceFlags) {
         guard let (program, rules) = active() else { return }
         // The service's ports whose numbers appear in no rule.
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
@@ -38,7 +39,7 @@ enum MachineFirewall {
     }
 
     /// Checks whether the firewall passes pod traffic, with one finding per IP family. `settings` are the worker's.
-    static func findings(_ settings: ServiceFlags?) -> [Finding] {
+    package static func findings(_ settings: ServiceFlags?) -> [Finding] {
         let checks = FirewallCheck.all(
             podNetworks: settings?["--cluster-cidr"] ?? "10.244.0.0/16",
             serviceAddress: settings?["--service-address"] ?? "10.96.0.1",

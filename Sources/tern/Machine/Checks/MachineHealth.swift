@@ -7,22 +7,28 @@ import NodeSetup
 import Operations
 import System
 
-struct MachineHealth {
-    static let backupDirectory = "/var/backups/tern"
-    var machine: MachineServices
+package struct MachineHealth {
+    package static let backupDirectory = "/var/backups/tern"
+    /// The path of the newest of the daily backups.
+    package static var newestBackup: String? {
+        BackupName.surplus(Files.names(in: backupDirectory), keep: 0).last.map { "\(backupDirectory)/\($0)" }
+    }
+    package var machine: MachineServices
 
-    func checkMaster(_ settings: ServiceFlags) throws -> [Finding] {
+    package init(machine: MachineServices) { self.machine = machine }
+
+    package func checkMaster(_ settings: ServiceFlags) throws -> [Finding] {
         try checkService(.master, settings) + checkStore(settings) + checkBackups()
     }
 
     /// `settings` are the flags of the installed worker service.
-    func checkWorker(_ settings: ServiceFlags) throws -> [Finding] {
+    package func checkWorker(_ settings: ServiceFlags) throws -> [Finding] {
         try checkService(.worker, settings) + checkCertificate(settings) + checkAddress(settings)
             + checkNetwork(settings)
     }
 
     /// Checks the firewall and the default route. `settings` are the worker's, if there is one already.
-    func checkNetwork(_ settings: ServiceFlags?) throws -> [Finding] {
+    package func checkNetwork(_ settings: ServiceFlags?) throws -> [Finding] {
         let family = CIDR.list(settings?["--cluster-cidr"] ?? "")?.first?.family ?? .v4
         return MachineFirewall.findings(settings) + [try checkDefaultRoute(family)]
     }

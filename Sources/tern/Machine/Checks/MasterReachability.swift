@@ -9,7 +9,7 @@ import NetPKI
 import NodeSetup
 import Operations
 
-struct MasterReachability {
+package struct MasterReachability {
     private static let responseTimeoutSeconds: Int64 = 5
     /// The masters that the worker's flags name.
     private let configured: [Backend]
@@ -17,7 +17,7 @@ struct MasterReachability {
     private let learned: [Backend]
     private let files: NodeFiles
 
-    init(_ settings: ServiceFlags, _ machine: MachineServices) {
+    package init(_ settings: ServiceFlags, _ machine: MachineServices) {
         configured = (settings["--masters"] ?? settings["--server"] ?? "").split(separator: ",").compactMap {
             Backend(String($0))
         }
@@ -26,7 +26,7 @@ struct MasterReachability {
         files = NodeFiles(dataDirectory: directory)
     }
 
-    func findings() async -> [Finding] {
+    package func findings() async -> [Finding] {
         let client: HTTPClient
         do {
             let tls = try ClientTLS(

@@ -7,14 +7,14 @@ import NIOPosix
 import Network
 import Operations
 
-enum PortProbe {
+package enum PortProbe {
     private static let responseTimeoutSeconds: Int64 = 3
     /// The maximum number of nodes that are probed, since each probe needs a socket. Further nodes are skipped.
     private static let targetsMax = 500
     private static let kubeletPort = 10250
 
     /// A finding for each ready node whose kubelet this machine does not reach.
-    static func kubelets(of nodes: [JSON]) async -> [Finding] {
+    package static func kubelets(of nodes: [JSON]) async -> [Finding] {
         let all = MachinePorts.kubelets(of: nodes)
         let unreachable = await unreachableIndices(all.map { ($0.host, $0.port) }).map { all[$0] }
         let firewall = unreachable.isEmpty ? nil : MachineFirewall.active()?.program
@@ -23,7 +23,7 @@ enum PortProbe {
 
     /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding. `downRanges` has
     /// the pod ranges of machines that are known to be down, whose silence says nothing about a firewall.
-    static func overlay(except downRanges: [CIDR]) async throws -> [Finding] {
+    package static func overlay(except downRanges: [CIDR]) async throws -> [Finding] {
         // One route per other worker: `pods` is its pod CIDR, and `gateway` its address inside the tunnel.
         let ends = try Overlay.tunnelRoutes().filter { !downRanges.contains($0.pods) }
         guard !ends.isEmpty else { return [] }
@@ -45,7 +45,7 @@ enum PortProbe {
 
     /// Whether the address answers a TCP connect. A refusal counts as an answer: no firewall dropped the packet, and
     /// the worker may just be starting.
-    static func isReachable(_ host: String, _ port: Int) async -> Bool {
+    package static func isReachable(_ host: String, _ port: Int) async -> Bool {
         do {
             try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connectTimeout(.seconds(responseTimeoutSeconds))

@@ -2,9 +2,10 @@
 import Glibc
 import NodeSetup
 import Operations
+import Program
 import System
 
-enum WorkerPrerequisites {
+package enum WorkerPrerequisites {
     private struct Prerequisite {
         var subject: String
         var isInstalled: Bool
@@ -37,7 +38,7 @@ enum WorkerPrerequisites {
 
     /// Throws if pods could not run on this machine. With `hasExternalRuntime`, the worker uses an external container
     /// runtime and needs no containerd of its own.
-    static func require(hasExternalRuntime: Bool = false) throws {
+    package static func require(hasExternalRuntime: Bool = false) throws {
         let missing = missingPackages(hasExternalRuntime: hasExternalRuntime)
         guard missing.isEmpty else {
             throw CommandFailure("a worker needs more programs: \(PackageAdvice.install(missing))")
@@ -46,7 +47,7 @@ enum WorkerPrerequisites {
     }
 
     /// The Debian packages that must still be installed, without duplicates.
-    static func missingPackages(hasExternalRuntime: Bool = false) -> [String] {
+    package static func missingPackages(hasExternalRuntime: Bool = false) -> [String] {
         var missing: [String] = []
         for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
             if prerequisite.isInstalled || missing.contains(prerequisite.debianPackage) { continue }
@@ -55,7 +56,7 @@ enum WorkerPrerequisites {
         return missing
     }
 
-    static func findings(hasExternalRuntime: Bool) throws -> [Finding] {
+    package static func findings(hasExternalRuntime: Bool) throws -> [Finding] {
         var findings: [Finding] = []
         for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
             findings.append(

@@ -1,6 +1,5 @@
 // `/tern/machine` of masters and workers, through which `tern upgrade apply` and `tern drill` act without SSH. The
 // server has authorized and audited the request. Each fault ends by a timer of this machine.
-import Synchronization
 import API
 import Glibc
 import Logging
@@ -8,17 +7,19 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import Network
+import Program
 import Proxy
+import Synchronization
 import System
 
-struct MachineControl: HTTPService {
-    enum Action: String {
+package struct MachineControl: HTTPService {
+    package enum Action: String {
         case restart, kill, freeze
         case cutOff = "cut-off"
     }
 
-    static let path: String = "/tern/machine"
-    static let secondsMax: Int = 60
+    package static let path: String = "/tern/machine"
+    package static let secondsMax: Int = 60
     /// Set by the packaged units. Without it nothing may start the program again, so it replaces itself.
     static let isSupervised: Bool = getenv("TERN_SUPERVISED") != nil
 
@@ -27,12 +28,22 @@ struct MachineControl: HTTPService {
 
     let allowsDrills: Bool
     let orders: OrderService
-    let logger: Logger
-    let cutOff: @Sendable (_ seconds: Int) throws -> Void
+    package let logger: Logger
+    package let cutOff: @Sendable (_ seconds: Int) throws -> Void
     private var program: String { orders.program }
     private let start: String = String(UInt64.random(in: 0 ... .max), radix: 16)
 
-    func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
+    package init(
+        allowsDrills: Bool, orders: OrderService, logger: Logger,
+        cutOff: @escaping @Sendable (_ seconds: Int) throws -> Void
+    ) {
+        self.allowsDrills = allowsDrills
+        self.orders = orders
+        self.logger = logger
+        self.cutOff = cutOff
+    }
+
+    package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         NIOThreadPool.singleton.submit { _ in
             var (code, body): (Int, JSON)
             do { (code, body) = (200, try serve(request, response)) } catch {
@@ -125,7 +136,7 @@ struct MachineControl: HTTPService {
     }
 
     /// Drops every frame of the device that has the address, for as long as the kernel keeps an element of a set.
-    static func unplug(_ address: IPAddress, seconds: Int, _ logger: Logger) throws {
+    package static func unplug(_ address: IPAddress, seconds: Int, _ logger: Logger) throws {
         guard let device = try LocalAddresses.device(with: address) else {
             throw CommandFailure("no device has the address \(address)")
         }

@@ -6,8 +6,8 @@ import Identity
 import NetPKI
 import Objects
 
-struct MachineOrder {
-    enum Kind: String {
+package struct MachineOrder {
+    package enum Kind: String {
         case checkErasure = "check-erasure"
         case erase
         case compareConfig = "compare-config"
@@ -17,14 +17,19 @@ struct MachineOrder {
         case keepConfig = "keep-config"
     }
 
-    static let path: String = MachineControl.path + "/order"
+    package static let path: String = MachineControl.path + "/order"
     private static let group: String = "system:masters"
 
-    let kind: Kind
-    var details: JSON = [:]
+    package let kind: Kind
+    package let details: JSON
+
+    package init(kind: Kind, details: JSON = [:]) {
+        self.kind = kind
+        self.details = details
+    }
 
     /// The body of a request that only the process with this `start` accepts.
-    func signed(for start: String, by identity: ClusterIdentity) throws -> JSON {
+    package func signed(for start: String, by identity: ClusterIdentity) throws -> JSON {
         let order: JSON = ["kind": .string(kind.rawValue), "uid": .string(start), "spec": details]
         let text: String = String(decoding: order.serialized(), as: UTF8.self)
         // The certificate's key is dropped, so the certificate opens nothing.

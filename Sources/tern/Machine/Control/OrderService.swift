@@ -1,19 +1,26 @@
 // Carries out the verified orders of a master or worker. Orders come from `tern remove` and `tern config` on a master.
 import API
-import ArgumentParser
 import NodeSetup
 import Operations
+import Program
 import Recovery
 import System
 
-struct OrderService: Sendable {
-    let role: ServiceFlags.Role
-    let name: String
-    let dataDirectory: String
+package struct OrderService: Sendable {
+    package let role: ServiceFlags.Role
+    package let name: String
+    package let dataDirectory: String
     /// The file with the cluster's CAs.
     let authorityFile: String
     /// Read at the start, because the kernel's name for it changes when a package replaces the file.
-    let program: String = executablePath()
+    package let program: String = executablePath()
+
+    package init(role: ServiceFlags.Role, name: String, dataDirectory: String, authorityFile: String) {
+        self.role = role
+        self.name = name
+        self.dataDirectory = dataDirectory
+        self.authorityFile = authorityFile
+    }
 
     func perform(_ order: MachineOrder) throws -> JSON {
         switch order.kind {
@@ -50,7 +57,7 @@ struct OrderService: Sendable {
     }
 
     private func erasableMachine() throws -> MachineServices {
-        let machine: MachineServices = try MachineServices.parse([])
+        let machine: MachineServices = MachineServices()
         guard role == .worker, MachineControl.isSupervised, try machine.settings(.master) == nil,
             try machine.settings(.worker)?["--data-dir"] == dataDirectory, dataDirectory == "\(machine.dataDir)/worker"
         else { throw Status.badRequest("it is no worker that 'tern join' has set up on a machine without a master") }

@@ -3,10 +3,11 @@
 import API
 import Glibc
 import Operations
+import Program
 import Recovery
 import Synchronization
 
-struct RunningConfig: Sendable {
+package struct RunningConfig: Sendable {
     private enum Stage { case kept, onTrial, expired }
 
     /// As long as systemd gives the services to stop.
@@ -21,7 +22,7 @@ struct RunningConfig: Sendable {
     static var ownArguments: [String] { shared.withLock { $0.ownArguments } }
 
     /// Returns the arguments that this start of the service gets in addition to its own.
-    static func begin(_ role: ServiceFlags.Role, own: [String]) throws -> [String] {
+    package static func begin(_ role: ServiceFlags.Role, own: [String]) throws -> [String] {
         guard let directory = ServiceFlags(role, flags: own)["--data-dir"] else { return [] }
         let folder: ConfigFolder = ConfigFolder(dataDirectory: directory)
         var running: RunningConfig = RunningConfig(ownArguments: own)
@@ -40,7 +41,7 @@ struct RunningConfig: Sendable {
         return added
     }
 
-    static func standing(towards wanted: MachineConfig) -> ConfigStanding {
+    package static func standing(towards wanted: MachineConfig) -> ConfigStanding {
         let running: RunningConfig = shared.withLock { $0 }
         let isEqual: Bool = (running.version?.config ?? MachineConfig()) == wanted
         return ConfigStanding(
@@ -48,7 +49,7 @@ struct RunningConfig: Sendable {
             overridden: wanted.overridden(by: running.ownArguments))
     }
 
-    static func keep(_ wanted: MachineConfig, in folder: ConfigFolder) throws {
+    package static func keep(_ wanted: MachineConfig, in folder: ConfigFolder) throws {
         try shared.withLock { running in
             guard running.stage != .expired, let version = running.version, version.config == wanted else {
                 throw Status.badRequest("its trial of these flags is over")

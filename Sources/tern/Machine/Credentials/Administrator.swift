@@ -4,11 +4,12 @@ import API
 import Access
 import Identity
 import NetPKI
-import Operations
+import Polling
+import Program
 import System
 
-enum Administrator {
-    static let name = "tern-admin"
+package enum Administrator {
+    package static let name = "tern-admin"
     /// The name of the second administrator kubeconfig, which is for emergencies.
     static let emergencyFile = "super-admin.conf"
     private static let timeoutSeconds = 30
@@ -16,27 +17,25 @@ enum Administrator {
     /// Ensures the ClusterRoleBinding of the administrators' group, and waits until the role `cluster-admin` exists. A
     /// binding that an administrator has revoked stays revoked. If a policy or webhook refuses the binding, this only
     /// prints a warning.
-    static func ensureRoleBinding(_ client: any ObjectClient) async throws {
-        let deadline = monotonicMilliseconds() + timeoutSeconds * 1000
-        while true {
-            do throws(StatusError) {
+    package static func ensureRoleBinding(_ client: any ObjectClient) async throws {
+        // A new cluster may still be creating its first objects.
+        func isTransient(_ error: any Error) -> Bool {
+            (error as? StatusError).map { $0.isNotFound || $0.code >= 500 } ?? false
+        }
+        do {
+            try await Wait(seconds: timeoutSeconds, every: .milliseconds(50)).insist(while: isTransient) {
                 try await Bootstrap(client: client).bindAdministratorsOnce()
                 _ = try await client.get(.clusterRoles, namespace: nil, name: "cluster-admin")
-                return
-            } catch {
-                // Retries after these errors, because a new cluster may still be creating its first objects.
-                let isTransient = error.isNotFound || error.code >= 500
-                if !isTransient {
-                    return printError("the group \(Administrators.group) gets no rights: \(error.message)")
-                }
-                guard monotonicMilliseconds() < deadline else { throw error }
             }
-            try await Task.sleep(for: .milliseconds(50))
+        } catch let error as StatusError where !isTransient(error) {
+            printError("the group \(Administrators.group) gets no rights: \(error.message)")
         }
     }
 
     /// Writes the kubeconfigs that are missing or that the cluster refuses. With `overwrite`, replaces any.
-    static func write(_ identity: ClusterIdentity, server: String, kubeconfig: String, overwrite: Bool = false) throws {
+    package static func write(
+        _ identity: ClusterIdentity, server: String, kubeconfig: String, overwrite: Bool = false
+    ) throws {
         let folder = kubeconfig.lastIndex(of: "/").map { String(kubeconfig[..<$0]) } ?? "."
         for (path, group) in [(kubeconfig, Administrators.group), ("\(folder)/\(emergencyFile)", "system:masters")]
         where try overwrite || !Files.exists(path) || isRefused(try Files.text(path), by: identity) {
@@ -55,5 +54,14 @@ enum Administrator {
         let trusted: TrustBundle = try TrustBundle(pem: identity.clusterCA.certificatePEM)
         do { _ = try trusted.verifyClient(try pemCertificates(pem)) } catch { return true }
         return false
+    }
+}
+
+extension ClusterIdentity {
+    /// The TLS settings of a client with an administrator's certificate of this name.
+    package func administratorTLS(name: String = Administrator.name) throws -> ClientTLS {
+        try ClientTLS(
+            trustRootsPEM: clusterCA.certificatePEM, identity: try TLSIdentity(try administratorCertificate(name: name))
+        )
     }
 }

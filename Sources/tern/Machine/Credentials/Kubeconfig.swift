@@ -2,10 +2,11 @@
 import API
 import Identity
 import NetPKI
+import Program
 
 extension ClusterIdentity {
     /// Reads an existing identity; throws when the directory has none.
-    init(existing directory: String) throws {
+    package init(existing directory: String) throws {
         guard PrivateFile.exists("\(directory)/\(Self.completionMarkerFile)") else {
             throw CommandFailure("\(directory) is no identity directory")
         }
@@ -14,8 +15,8 @@ extension ClusterIdentity {
 }
 
 /// A kubeconfig with one cluster, one user and one context. No I/O.
-enum Kubeconfig {
-    static func text(authorityPEM: String, _ admin: IssuedCertificate, server: String) -> String {
+package enum Kubeconfig {
+    package static func text(authorityPEM: String, _ admin: IssuedCertificate, server: String) -> String {
         func base64(_ text: String) -> String { Base64.encode(Array(text.utf8)) }
         return """
             apiVersion: v1

@@ -3,22 +3,22 @@
 import Glibc
 import Identity
 import NetPKI
+import Polling
+import Program
 import System
 
-enum NodeCertificate {
+package enum NodeCertificate {
     /// How long to wait for the identity, since a worker may start before the first master has written it.
-    private static let identityWaitMilliseconds = 10_000
+    private static let identityWaitSeconds = 10
 
     /// `address` is the node's address, or one per IP family separated by a comma.
-    static func ensure(name: String, address: String, dataDirectory: String, identityDirectory: String) throws {
+    package static func ensure(name: String, address: String, dataDirectory: String, identityDirectory: String) throws {
         let folder = "\(dataDirectory)/pki"
         try Files.makeDirectory(folder, mode: 0o700)
         if Files.exists("\(folder)/kubelet.crt") { return }
         // The master writes this file last, so the directory is complete once it exists.
         let lastIdentityFile = "\(identityDirectory)/\(ClusterIdentity.completionMarkerFile)"
-        let deadline = monotonicMilliseconds() + Self.identityWaitMilliseconds
-        while !Files.exists(lastIdentityFile), monotonicMilliseconds() < deadline { usleep(100_000) }
-        guard Files.exists(lastIdentityFile) else {
+        guard Wait(seconds: identityWaitSeconds).blocking(until: { Files.exists(lastIdentityFile) }) else {
             throw CommandFailure("\(identityDirectory) has no certificate authority")
         }
         let addresses = address.split(separator: ",").map(String.init)

@@ -3,16 +3,17 @@
 import API
 import Glibc
 import Operations
+import Program
 import System
 
-struct SavedArchive {
+package struct SavedArchive {
     private static let timeoutSeconds = 3600
     private let file: String
     /// The path of the uncompressed archive; the same as `file` if that is not compressed.
     private let uncompressedFile: String
 
     /// Calls `body` with the archive, unpacked if necessary, and removes the unpacked copy afterwards.
-    static func open(_ file: String, _ body: (SavedArchive) throws -> Void) throws {
+    package static func open(_ file: String, _ body: (SavedArchive) throws -> Void) throws {
         guard Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", file) }
@@ -43,7 +44,7 @@ struct SavedArchive {
 
     /// Imports the images and returns the lines to show to the user. `runCtrImages` runs `ctr images` with the
     /// given arguments on the runtime's machine. `name` is used if the archive names no image.
-    func load(name: String?, _ runCtrImages: ([String]) throws -> String) throws -> [String] {
+    package func load(name: String?, _ runCtrImages: ([String]) throws -> String) throws -> [String] {
         let (archivedNames, isOCILayout) = try names()
         // The arguments for `ctr images`.
         var arguments = ["import"]

@@ -3,11 +3,11 @@ import API
 import Logging
 import System
 
-enum ConfigurationFile {
+package enum ConfigurationFile {
     private static let reloadInterval: Duration = .seconds(60)
 
     /// Calls `reload` whenever one of the files has changed. If it throws, the current `subject` stay in use.
-    static func watch(
+    package static func watch(
         _ paths: [String], holding subject: String, _ logger: Logger, reload: @escaping @Sendable () throws -> Void
     ) {
         guard !paths.isEmpty else { return }
@@ -28,7 +28,7 @@ enum ConfigurationFile {
         }
     }
 
-    static func read(_ path: String) throws -> JSON {
+    package static func read(_ path: String) throws -> JSON {
         let bytes = try Files.read(path)
         // UTF-16 is recognized by its byte order mark, little- or big-endian.
         let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])

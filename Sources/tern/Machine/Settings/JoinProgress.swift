@@ -2,8 +2,8 @@
 // `--replace` would move aside the data that it has just created.
 import System
 
-struct JoinProgress {
-    enum Stage: String {
+package struct JoinProgress {
+    package enum Stage: String {
         /// Any earlier data has been moved aside.
         case begun
         /// The machine is a member, and its settings are written.
@@ -13,13 +13,13 @@ struct JoinProgress {
     /// The token ID (the part before the dot), which identifies the join command.
     private let tokenID: String
 
-    init(_ dataDirectory: String, token: String) {
+    package init(_ dataDirectory: String, token: String) {
         file = "\(dataDirectory)/join-progress"
         tokenID = String(token.prefix { $0 != "." })
     }
 
     /// The stage that this command has reached; nil if it has changed nothing yet.
-    var stage: Stage? {
+    package var stage: Stage? {
         get throws {
             guard Files.exists(file) else { return nil }
             let words = try Files.text(file).split(separator: " ").map(String.init)
@@ -27,7 +27,7 @@ struct JoinProgress {
         }
     }
 
-    func record(_ stage: Stage) throws {
+    package func record(_ stage: Stage) throws {
         try Files.makeDirectory(Files.parent(of: file), mode: 0o700)
         try Files.write("\(tokenID) \(stage.rawValue)", to: file, mode: 0o600, isDurable: true)
     }

@@ -1,24 +1,23 @@
 // Implements `tern worker --config FILE`. The fields of the KubeletConfiguration become flags in front of those on the
 // command line. So the command line takes precedence, and later code sees only one list of flags.
-import API
-import ArgumentParser
 import NodeSetup
 import Operations
+import Program
 import System
 
-struct KubeletSettings {
+package struct KubeletSettings {
     private static let configFlag = "--config"
 
     /// Flags of `tern worker`, those of the file first.
-    private(set) var arguments: [String]
+    package private(set) var arguments: [String]
     /// Names of the flags that come from the file, without dashes.
     /// It includes those that the command line overrides.
     private(set) var flagNamesFromFile: Set<String> = []
     /// Warnings about the file's fields that have no effect or are overridden by flags.
-    private(set) var warnings: [String] = []
+    package private(set) var warnings: [String] = []
 
     /// The configuration file that the arguments name, if any. The last `--config` wins.
-    static func path(_ arguments: [String]) -> String? {
+    package static func path(_ arguments: [String]) -> String? {
         for (i, word) in arguments.enumerated().reversed() {
             if word.hasPrefix(configFlag + "=") { return String(word.dropFirst(configFlag.count + 1)) }
             if word == configFlag { return i + 1 < arguments.count ? arguments[i + 1] : nil }
@@ -27,12 +26,12 @@ struct KubeletSettings {
     }
 
     /// Merges the file that `--config` names, if any, into these flags of `tern worker`.
-    init(_ arguments: [String]) throws {
+    package init(_ arguments: [String]) throws {
         self.arguments = arguments
         guard let path = Self.path(arguments) else { return }
         let file: KubeletFile
         do { file = try KubeletFile(try ConfigurationFile.read(path)) } catch {
-            throw ValidationError("--config \(path): \(error)")
+            throw CommandFailure.usage("--config \(path): \(error)")
         }
         let commandLineNames = Set(arguments.filter { $0.hasPrefix("--") }.map(Self.flagName))
         // Drops the file's settings that the command line also has. Otherwise a repeatable flag would add to the file's
@@ -57,7 +56,7 @@ struct KubeletSettings {
 extension ServiceFlags {
     /// Returns a worker's flags merged with the settings of its `--config` file. Use the result only for reading:
     /// writing it back would copy the file's settings into the service's flags.
-    func withKubeletFile() throws -> ServiceFlags {
+    package func withKubeletFile() throws -> ServiceFlags {
         guard role == .worker, let path = self["--config"], Files.exists(path) else { return self }
         var merged = self
         let fields = try KubeletFile(try ConfigurationFile.read(path)).settings

@@ -1,21 +1,27 @@
 // The services of this machine: their settings below /etc/tern, their data below /var/lib/tern, and systemd where it
 // runs.
-import ArgumentParser
 import Glibc
 import LocalHosts
 import Operations
+import Program
+import Recovery
 import System
 
-struct MachineServices: ParsableArguments {
-    static let defaultDataDirectory = "/var/lib/tern"
-    static let defaultSettingsDirectory = "/etc/tern"
+package struct MachineServices {
+    package static let defaultDataDirectory = "/var/lib/tern"
+    package static let defaultSettingsDirectory = "/etc/tern"
     private static let startTimeoutSeconds = 120
-    @Option(name: .customLong("data-dir"), help: "The data directory. [default: the installed one, or /var/lib/tern]")
-    var givenDataDir: String?
-    @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices
-        .defaultSettingsDirectory
+    package var givenDataDir: String?
+    package let configDir: String
+    /// Whether the operator has named one of the directories, and so chosen this machine.
+    package let isNamed: Bool
 
-    var dataDir: String {
+    package init(dataDir: String? = nil, configDir: String? = nil) {
+        (givenDataDir, self.configDir) = (dataDir, configDir ?? Self.defaultSettingsDirectory)
+        isNamed = dataDir != nil || configDir != nil
+    }
+
+    package var dataDir: String {
         if let givenDataDir { return givenDataDir }
         do {
             if let directory = try settings(.master)?["--data-dir"] { return directory }
@@ -27,23 +33,16 @@ struct MachineServices: ParsableArguments {
     }
 
     /// The systemd environment file that holds the service's flags.
-    func settingsFile(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }
-    static func unit(_ role: ServiceFlags.Role) -> String { "tern-\(role.rawValue)" }
+    package func settingsFile(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }
+    package static func unit(_ role: ServiceFlags.Role) -> String { "tern-\(role.rawValue)" }
     /// The command that starts the service on a machine without systemd.
-    func manualStartCommand(_ role: ServiceFlags.Role) -> String {
+    package func manualStartCommand(_ role: ServiceFlags.Role) -> String {
         let name = "TERN_\(role.rawValue.uppercased())"
         return "sh -ac '. \(settingsFile(role)); exec tern \(role.rawValue) $\(name)_FLAGS $\(name)_OPTIONS'"
     }
 
-    func validate() throws {
-        for (flag, path) in [("--data-dir", givenDataDir ?? "/"), ("--config-dir", configDir)]
-        where !path.hasPrefix("/") {
-            throw ValidationError("\(flag) must be an absolute path, not '\(path)'")
-        }
-    }
-
     /// The flags of this machine's service with that role; nil if there is no such service.
-    func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
+    package func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
         guard Files.exists(settingsFile(role)) else { return nil }
         guard let settings = ServiceFlags(role, file: try Files.text(settingsFile(role))) else {
             throw CommandFailure("\(settingsFile(role)) has no line TERN_\(role.rawValue.uppercased())_FLAGS=\"...\"")
@@ -51,21 +50,21 @@ struct MachineServices: ParsableArguments {
         return settings
     }
 
-    func write(_ settings: ServiceFlags) throws {
+    package func write(_ settings: ServiceFlags) throws {
         try Files.makeDirectory(configDir, mode: 0o755)
         try Files.write(try settings.text(), to: settingsFile(settings.role), mode: 0o644, isDurable: true)
     }
 
-    static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
+    package static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
 
     /// Enables the service and (re)starts it, without waiting until it is ready. `units` are enabled and started too.
     /// Returns false if systemd or the unit is missing, so that the operator must start the service.
-    func restart(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
+    package func restart(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
         try start(role, units, stopsFirst: true)
     }
 
     /// Like `restart`, but leaves a service alone that is running or starting.
-    func startUnlessActive(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
+    package func startUnlessActive(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
         try start(role, units, stopsFirst: false)
     }
 
@@ -87,13 +86,13 @@ struct MachineServices: ParsableArguments {
     }
 
     /// The service's state in systemd: `active`, `activating`, `inactive`, `failed` and so on.
-    func state(_ role: ServiceFlags.Role) throws -> String {
+    package func state(_ role: ServiceFlags.Role) throws -> String {
         try Subprocess.attempt(["systemctl", "is-active", Self.unit(role)]).output.filter { !$0.isWhitespace }
     }
 
     /// Waits until a started service reports that it is ready, and throws if it exits instead. systemd keeps restarting
     /// it either way.
-    func requireStarted(_ role: ServiceFlags.Role) throws {
+    package func requireStarted(_ role: ServiceFlags.Role) throws {
         let unit = Self.unit(role)
         do throws(SubprocessError) {
             let result = try Subprocess.attempt(["systemctl", "start", unit], timeoutSeconds: Self.startTimeoutSeconds)
@@ -106,7 +105,7 @@ struct MachineServices: ParsableArguments {
     }
 
     /// The end of the service's log, and the command that shows all of it.
-    func logTail(_ role: ServiceFlags.Role) -> String {
+    package func logTail(_ role: ServiceFlags.Role) -> String {
         let unit = Self.unit(role), advice = "see journalctl -u \(unit)"
         do {
             let log = try Subprocess.run(["journalctl", "-u", unit, "-n", "3", "-o", "cat", "--no-pager"])
@@ -116,7 +115,7 @@ struct MachineServices: ParsableArguments {
 
     /// Renames a directory to `<path>.before-<reason>-<number>` and returns the new path; nil if there is no such
     /// directory.
-    static func moveAside(_ path: String, _ reason: String) throws -> String? {
+    package static func moveAside(_ path: String, _ reason: String) throws -> String? {
         guard Files.exists(path) else { return nil }
         for number in 1..<1000 {
             let newPath = "\(path).before-\(reason)-\(number)"
@@ -129,7 +128,7 @@ struct MachineServices: ParsableArguments {
 
     /// Throws if a master holds the lock of this machine's store. Also stops a master service that is in a restart
     /// loop, because it could start while the data is only half replaced.
-    func requireStoppedMaster() throws {
+    package func requireStoppedMaster() throws {
         let store = "\(dataDir)/store"
         let lock = open("\(store)/lock", O_RDWR | O_CLOEXEC)
         defer { if lock >= 0 { close(lock) } }
@@ -140,5 +139,16 @@ struct MachineServices: ParsableArguments {
             try settings(.master)?["--data-dir"] == dataDir, try ["active", "activating"].contains(state(.master))
         else { return }
         try Subprocess.run(["systemctl", "stop", Self.unit(.master)])
+    }
+}
+
+extension MachineServices {
+    /// An interrupted removal would later erase whatever is set up now.
+    package func requireNoDeparture() throws {
+        guard let departure = try Departure(in: configDir) else { return }
+        let retreat: String = "\nNothing is erased yet. To keep the data, delete \(Departure.file(in: configDir))"
+        throw CommandFailure(
+            "this machine is being removed. Complete that first: tern remove \(departure.name)"
+                + (departure.servers.isEmpty ? "" : retreat))
     }
 }

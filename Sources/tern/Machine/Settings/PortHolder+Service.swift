@@ -6,7 +6,7 @@ import Operations
 extension PortHolder {
     /// The first program that blocks a service with these settings; nil if its ports are free or held by the service
     /// itself.
-    static func first(_ settings: ServiceFlags) throws -> PortHolder? {
+    package static func first(_ settings: ServiceFlags) throws -> PortHolder? {
         try listenAddresses(settings).compactMap { try PortHolder(host: $0.host, port: $0.port) }.first {
             $0.service != "\(MachineServices.unit(settings.role)).service"
         }

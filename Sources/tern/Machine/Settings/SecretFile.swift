@@ -1,13 +1,13 @@
 // Reads the words of a secret from a file or from standard input (`-`).
 import Glibc
-import Operations
+import Program
 import System
 
-enum SecretFile {
+package enum SecretFile {
     private static let bytesMax = 4096
 
     /// Reads the first `count` words and then stops, so that a user at a terminal need not type end-of-file.
-    static func words(_ path: String, _ count: Int) throws -> [String] {
+    package static func words(_ path: String, _ count: Int) throws -> [String] {
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
         defer { if descriptor != STDIN_FILENO { close(descriptor) } }

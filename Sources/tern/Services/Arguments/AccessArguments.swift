@@ -1,13 +1,12 @@
 // The flags of `tern master` for access to the API: authentication, front proxies, audit log, priority and fairness.
 // Names and meaning are kube-apiserver's. Files are read once, at the start; only the authentication file is read again
 // when it changes.
-import API
 import Access
 import ArgumentParser
 import Logging
+import Machine
 import Master
 import MasterSetup
-import NetPKI
 import System
 
 struct AccessArguments: ParsableArguments {

@@ -2,6 +2,7 @@
 import API
 import Admission
 import ArgumentParser
+import Machine
 import MasterSetup
 
 struct AdmissionArguments: ParsableArguments {

@@ -1,8 +1,8 @@
 // The flags of `tern master` for the audit log. Names, meaning and defaults are kube-apiserver's.
-import System
-import API
 import APIServer
 import ArgumentParser
+import Machine
+import System
 
 struct AuditArguments: ParsableArguments {
     @Option(help: "An audit policy (audit.k8s.io/v1): which requests are recorded, and how much of them.")

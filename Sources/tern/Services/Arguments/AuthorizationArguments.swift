@@ -1,9 +1,9 @@
 // The flags of `tern master` for authorization. Names and meaning are kube-apiserver's; without any of them Node and
 // RBAC authorize. The file of `--authorization-config` is read again when it changes.
-import API
 import Access
 import ArgumentParser
 import Logging
+import Machine
 import Master
 import MasterSetup
 

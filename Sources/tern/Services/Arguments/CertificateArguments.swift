@@ -2,6 +2,7 @@
 // identity and never replace it, because workers, pods and the other masters trust only the cluster's CA.
 import ArgumentParser
 import Logging
+import Machine
 import Master
 import MasterSetup
 import NetPKI

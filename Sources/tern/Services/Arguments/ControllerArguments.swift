@@ -3,7 +3,9 @@
 import ArgumentParser
 import Controllers
 import Logging
+import Machine
 import MasterSetup
+import Program
 import Scheduler
 
 struct ControllerArguments: ParsableArguments {
@@ -18,12 +20,12 @@ struct ControllerArguments: ParsableArguments {
     @Option(help: "How many finished pods are kept; 0 keeps all.")
     var terminatedPodGcThreshold: Int = 12_500
     @Option(help: "The longest validity of a certificate for a CertificateSigningRequest, at least 10m.")
-    var clusterSigningDuration = DurationArgument(seconds: 365 * 86_400)
+    var clusterSigningDuration = TimeLength(seconds: 365 * 86_400)
     @Option(help: "Whether a lost node keeps its volumes until it is marked out of service: true or false.")
     var disableForceDetachOnTimeout: Bool = false
     @Option(
         help: "How long a generated token Secret may be unused until it becomes invalid, and then until it is deleted.")
-    var legacyServiceAccountTokenCleanUpPeriod = DurationArgument(seconds: 365 * 86_400)
+    var legacyServiceAccountTokenCleanUpPeriod = TimeLength(seconds: 365 * 86_400)
     @OptionGroup var nodes: NodeLifecycleArguments
     @OptionGroup var autoscaler: AutoscalerArguments
 
@@ -63,11 +65,11 @@ struct ControllerArguments: ParsableArguments {
 
 struct NodeLifecycleArguments: ParsableArguments {
     @Option(help: "How often the nodes are checked: 5s, or seconds.")
-    var nodeMonitorPeriod = DurationArgument(seconds: 1)
+    var nodeMonitorPeriod = TimeLength(seconds: 1)
     @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
-    var nodeMonitorGracePeriod = DurationArgument(seconds: 8)
+    var nodeMonitorGracePeriod = TimeLength(seconds: 8)
     @Option(help: "The same for a node that has never reported.")
-    var nodeStartupGracePeriod = DurationArgument(seconds: 60)
+    var nodeStartupGracePeriod = TimeLength(seconds: 60)
     @Option(help: "On how many failed nodes of a zone eviction starts each second.")
     var nodeEvictionRate: Double = 0.1
     @Option(help: "The same in a large zone that is unhealthy. A small one evicts nothing.")
@@ -101,15 +103,15 @@ struct NodeLifecycleArguments: ParsableArguments {
 
 struct AutoscalerArguments: ParsableArguments {
     @Option(help: "How often each HorizontalPodAutoscaler decides, at least 1s.")
-    var horizontalPodAutoscalerSyncPeriod = DurationArgument(seconds: 15)
+    var horizontalPodAutoscalerSyncPeriod = TimeLength(seconds: 15)
     @Option(help: "For how long a higher recommendation prevents scaling down, at most 1h.")
-    var horizontalPodAutoscalerDownscaleStabilization = DurationArgument(seconds: 300)
+    var horizontalPodAutoscalerDownscaleStabilization = TimeLength(seconds: 300)
     @Option(help: "By which share a metric may miss its target without scaling.")
     var horizontalPodAutoscalerTolerance: Double = 0.1
     @Option(help: "For how long after its start the CPU use of a pod counts only once the pod is ready.")
-    var horizontalPodAutoscalerCpuInitializationPeriod = DurationArgument(seconds: 300)
+    var horizontalPodAutoscalerCpuInitializationPeriod = TimeLength(seconds: 300)
     @Option(help: "A pod that became unready within this time of its start counts as never ready.")
-    var horizontalPodAutoscalerInitialReadinessDelay = DurationArgument(seconds: 30)
+    var horizontalPodAutoscalerInitialReadinessDelay = TimeLength(seconds: 30)
 
     func validate() throws {
         let (flag, settings) = ("--horizontal-pod-autoscaler", settings)

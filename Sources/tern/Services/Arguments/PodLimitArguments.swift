@@ -3,10 +3,6 @@
 import ArgumentParser
 
 struct PodLimitArguments: ParsableArguments {
-    /// The flags that masters and workers of a new cluster get. With this limit, a pod that leaks threads fails long
-    /// before the machine runs out of PIDs.
-    static let newClusterFlags = ["--seccomp-default", "--pod-max-pids", "8192"]
-
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
         help: "Containers that name no seccomp profile get RuntimeDefault. Workers that join get the masters' value.")

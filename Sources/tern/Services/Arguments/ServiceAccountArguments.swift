@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import MasterSetup
 import NetPKI
+import Program
 import System
 
 struct ServiceAccountArguments: ParsableArguments {
@@ -22,7 +23,7 @@ struct ServiceAccountArguments: ParsableArguments {
         help: "Whether tokens of pods are valid for a year, for clients that read the file only once: true or false.")
     var serviceAccountExtendTokenExpiration = true
     @Option(help: "The longest validity of a requested token, at least 1h. [default: no limit]")
-    var serviceAccountMaxTokenExpiration: DurationArgument?
+    var serviceAccountMaxTokenExpiration: TimeLength?
     @Option(help: "A file with RSA or ECDSA keys (PEM) whose tokens are also accepted; may be repeated.")
     var serviceAccountKeyFile: [String] = []
 

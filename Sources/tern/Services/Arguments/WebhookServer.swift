@@ -1,10 +1,11 @@
 // Reads a webhook's kubeconfig: the server, and the master's token or certificate for it. Files are read at startup,
 // except a token file, which is reread for each call because tokens rotate.
-import API
 import Access
+import Machine
 import NetHTTP
 import NetPKI
 import Operations
+import Program
 import Synchronization
 import System
 

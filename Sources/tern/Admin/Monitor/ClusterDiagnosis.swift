@@ -1,0 +1,188 @@
+// The checks of `tern doctor` on a cluster: its CA, masters, nodes and pods, and the hosts of a development cluster.
+import API
+import APIClient
+import DevCluster
+import Health
+import Machine
+import NIOCore
+import NetHTTP
+import NetPKI
+import Operations
+import Program
+
+struct ClusterDiagnosis {
+    /// The lines about a cluster, its verdict, and the pod ranges of the machines that those lines report as down.
+    typealias ClusterReport = (findings: [Finding], level: HealthLevel, downRanges: [CIDR])
+
+    /// At most this many pods are checked.
+    private static let podsMax: Int = 5000
+    let target: ClusterTarget
+
+    func run() async throws -> ClusterReport {
+        if let layout = target.layout { return try await checkDevelopmentCluster(layout) }
+        return target.hasKeys ? try await checkCluster() : try await checkThroughKubeconfig()
+    }
+
+    private func checkDevelopmentCluster(_ layout: Layout) async throws -> ClusterReport {
+        guard HostHealth.isRunning(layout) else {
+            return ([Finding("development cluster", "it does not run", remedy: "tern up")], .failing, [])
+        }
+        let hostFindings = try HostHealth(layout: layout).findings()
+        // Drops the findings about the master and the node of a host that already has a finding of its own ("host m1").
+        let explainedSubjects = hostFindings.filter { $0.trouble != nil }.flatMap { finding in
+            ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
+        }
+        let cluster: ClusterReport = try await checkCluster()
+        var hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
+        for index in hosts.indices where hosts[index].trouble != nil {
+            hosts[index].health = cluster.findings.compactMap(\.health).first {
+                "host \($0.subject)" == hosts[index].subject
+            }
+        }
+        return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level, [])
+    }
+
+    /// One master tells the verdict. Nodes and pods are checked as far as the user may list them.
+    private func checkThroughKubeconfig() async throws -> ClusterReport {
+        let connection = try await target.connect(), now = Timestamp.nowSeconds()
+        let standing: MasterStanding
+        do { standing = MasterStanding(relayed: try await connection.readAsMonitor(Verdict.mastersPath)) } catch let
+            error as StatusError where error.code >= 500
+        {
+            let trouble = "none answers at \(connection.servers[0]): \(error.message)"
+            return ([Finding("masters", trouble, remedy: "on a master: tern doctor")], .failing, [])
+        }
+        let verdict = await standing.health(at: target.environment).verdict
+        let masters = standing.masters.map { MasterFacts(name: $0.name, host: $0.address) }
+        var (nodes, others): ([JSON]?, [Finding]) = (nil, [])
+        do throws(StatusError) {
+            nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+            let silent = Set(standing.masters.filter { $0.status == nil }.map(\.name))
+            others = try await checkPods(
+                connection.client, masters.filter { silent.contains($0.name) }, nodes ?? [], now: now)
+        } catch {
+            if error.code == 403 {
+                printError(
+                    "note: \(nodes == nil ? "nodes and pods" : "pods") are not checked beyond the verdict: \(error.message)"
+                )
+            } else {
+                others = [
+                    Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters")
+                ]
+            }
+        }
+        return (Diagnosis.findings(of: verdict, masters: masters, nodes: nodes, now: now) + others, verdict.level, [])
+    }
+
+    private func checkCluster() async throws -> ClusterReport {
+        let (directory, place) = (try target.identity(), target.environment)
+        let search = try await target.search()
+        let connection = try search.open()
+        let now = Timestamp.nowSeconds()
+        let caExpiry = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
+        let authority: Finding = Diagnosis.certificate(
+            "cluster's authority", end: caExpiry, now: now, isAuthority: true)
+        // No master can be asked then.
+        guard caExpiry >= now else {
+            return ([authority], .failing, [])
+        }
+        let masters: [MasterFacts]
+        do {
+            if let silence = search.silence { throw silence }
+            masters = try await connection.masterFacts(identity: directory)
+        } catch {
+            var explanation: Finding = try await explainUnresponsiveMasters(
+                of: search.servers, connection, search.silence)
+            if place == .development { explanation.remedy = "tern heal; the masters' logs are in .tern/log" }
+            return ([authority, explanation], .failing, [])
+        }
+        var nodes: [JSON]?
+        var others: [Finding] = await APIAddress.findings(masters) + Diagnosis.offsite(masters)
+        do throws(StatusError) {
+            nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+            others += try await checkPods(connection.client, masters, nodes ?? [], now: now)
+        } catch {
+            others.append(
+                Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
+        }
+        // These come from workers' events, and name the log of an installed machine.
+        for index in others.indices where place == .development && others[index].subject.hasPrefix("node ") {
+            others[index].remedy = "see .tern/log/\(others[index].subject.dropFirst("node ".count)).log"
+        }
+        var evidence = HealthEvidence(masters, nodes: nodes, at: place)
+        evidence.authorityEnd = caExpiry
+        let verdict = Verdict(told: await Self.toldVerdict(connection), seeing: evidence, now: now)
+        var findings: [Finding] = Diagnosis.findings(of: verdict, masters: masters, nodes: nodes, now: now)
+        if !findings.contains(where: { $0.subject == authority.subject }) { findings.insert(authority, at: 0) }
+        // Kubelet ports are probed only when this runs on a master, with its own identity: other machines may have no
+        // access to them.
+        let unreached: [Finding] = target.master != nil ? await PortProbe.kubelets(of: nodes ?? []) : []
+        findings.removeAll { line in line.trouble == nil && unreached.contains { $0.subject == line.subject } }
+        return (findings + unreached + others, verdict.level, Self.downRanges(nodes ?? [], masters))
+    }
+
+    /// The names of the masters that do not answer, and of the nodes whose heartbeats have stopped.
+    private static func silentMachines(_ nodes: [JSON], _ masters: [MasterFacts]) -> Set<String> {
+        Set(masters.filter { $0.metrics == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
+    }
+
+    private static func downRanges(_ nodes: [JSON], _ masters: [MasterFacts]) -> [CIDR] {
+        let silent: Set<String> = silentMachines(nodes, masters)
+        return nodes.filter { silent.contains($0.name) }.flatMap { $0["spec", "podCIDRs"]?.elements ?? [] }
+            .compactMap { $0.string.flatMap { CIDR($0) } }
+    }
+
+    /// The verdict of the master; nil if it gives none, which the verdict of this command then reports.
+    private static func toldVerdict(_ connection: ClusterConnection) async -> Verdict? {
+        do {
+            let response = try await connection.client.raw("GET", "\(Verdict.path)?format=json")
+            return Verdict(try JSON.parse(Array(response.body.readableBytesView)))
+        } catch { return nil }
+    }
+
+    /// Checks the pods, and the events that report trouble on nodes.
+    private func checkPods(
+        _ client: RESTClient, _ masters: [MasterFacts], _ nodes: [JSON], now: Double
+    ) async throws(StatusError) -> [Finding] {
+        let pods = try await client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
+        // These events show that two machines use the same node name.
+        let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
+        var findings = Diagnosis.duplicateNodes(
+            try await client.list(.events, namespace: nil, duplicateNodeEvents).items)
+        let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
+        findings += Diagnosis.stalledWatches(
+            try await client.list(.events, namespace: "default", stalls).items, nodes: nodes, now: now)
+        findings += Diagnosis.strandedPods(pods, nodes: nodes)
+        // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
+        let silent = Self.silentMachines(nodes, masters)
+        return findings
+            + Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
+    }
+
+    /// Explains why no master reports its state, from `/readyz` if a master still answers there.
+    private func explainUnresponsiveMasters(
+        of servers: [String], _ connection: ClusterConnection, _ silence: StatusError?
+    ) async throws -> Finding {
+        do throws(StatusError) {
+            if let silence { throw silence }
+            let response = try await connection.client.raw("GET", "/readyz")
+            let date: String = response.header("date") ?? ""
+            if let clock = ClockDifference(date: date, now: Timestamp.nowSeconds())?.trouble {
+                return Finding("masters", clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)")
+            }
+            let reason = Diagnosis.failedChecks(String(buffer: response.body))
+            let backup = MachineHealth.newestBackup ?? "BACKUP"
+            return Finding(
+                "masters", "the one at \(servers.joined(separator: ", ")) serves nothing: \(reason)",
+                remedy: "start the other masters; if none has the data: tern restore \(backup)")
+        } catch {
+            let addressProblem = try target.machine.settings(.master)?["--advertise-address"].flatMap {
+                try MachineAddress.problem(ofMaster: $0)
+            }
+            return Finding(
+                "masters",
+                "none answers at \(servers.joined(separator: ", ")): \(addressProblem?.trouble ?? "\(error)")",
+                remedy: addressProblem?.remedy ?? "systemctl restart tern-master; its log: journalctl -u tern-master")
+        }
+    }
+}

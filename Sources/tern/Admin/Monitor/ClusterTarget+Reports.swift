@@ -1,0 +1,101 @@
+// The reports of `tern status`, `leader`, `history` and `trace`. They change nothing, and need no majority.
+import API
+import DevCluster
+import Health
+import NIOCore
+import NetHTTP
+import Operations
+import Program
+
+extension ClusterTarget {
+    /// Fails only if the cluster refuses writes.
+    package func status() async throws -> CommandReport {
+        let standing = try await MasterStanding(self)
+        let (verdict, works) = await standing.health(at: environment)
+        let members: [JSON] = standing.masters.map {
+            [
+                "name": .string($0.name), "address": .string($0.address),
+                "isRunning": .bool(runs($0.name) ?? ($0.status != nil)),
+                "status": $0.status ?? .null
+            ]
+        }
+        var tree: JSON = [
+            "leader": JSON(orNull: standing.leader), "term": .int(standing.term), "members": .array(members)
+        ]
+        for field in ["verdict", "findings"] { tree[field] = verdict.tree[field] }
+        let lines =
+            ["leader \(standing.leader ?? "none"), term \(standing.term)"] + table(standing).lines
+            + ["", "verdict: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)"]
+        var report = CommandReport(lines: lines, tree, status: works ? .success : .failure)
+        report.highlight = verdict.level.highlight
+        return report
+    }
+
+    /// Whether a host of the development cluster runs; nil elsewhere, where only an answer shows that.
+    private func runs(_ name: String) -> Bool? {
+        layout.flatMap { layout in layout.host(name).map { HostProcess(layout: layout, host: $0).pid != nil } }
+    }
+
+    private func table(_ standing: MasterStanding) -> TextTable {
+        let masters: [[String]] = standing.masters.map { master in
+            let isRunning = runs(master.name) ?? (master.status != nil)
+            let role = master.status?["role"]?.string ?? (isRunning ? "no answer" : "down")
+            let figures = ["appliedIndex", "revision"].map { master.status?[$0]?.int.map { "\($0)" } ?? "-" }
+            return [master.name, master.address, isRunning ? "yes" : "no", role] + figures
+        }
+        let workers = (layout?.workers ?? []).map {
+            [$0.name, $0.address, runs($0.name) == true ? "yes" : "no", "worker", "-", "-"]
+        }
+        return TextTable(
+            ["HOST", "ADDRESS", "RUNS", "ROLE", "APPLIED", "REVISION"], masters + workers, columnWidthMin: 12, gap: 1)
+    }
+
+    package func leader() async throws -> CommandReport {
+        let standing = try await MasterStanding(self)
+        guard let leader = standing.leader else { throw CommandFailure("no master leads: see 'tern status'") }
+        return CommandReport(leader, ["leader": .string(leader), "term": .int(standing.term)])
+    }
+
+    /// The newest copy of the history, or of its last part.
+    package func history(since: TimeLength?) async throws -> CommandReport {
+        let answer = try await newestHistory(HistoryAnswer.path + (since.map { "?since=\($0.milliseconds)ms" } ?? ""))
+        if !answer.hasLeader {
+            printError("warning: \(answer.master) knows no leader; what happens now is recorded when there is one")
+        }
+        return CommandReport(
+            lines: answer.lines.isEmpty ? ["Nothing was recorded in this time."] : answer.lines, answer.tree)
+    }
+
+    private func newestHistory(_ path: String) async throws -> HistoryAnswer {
+        let responses: [JSON]
+        if hasKeys {
+            let directory = try await MasterDirectory(self)
+            let quick = await directory.askAll(path, within: .seconds(1)).compactMap(\.self)
+            // A busy master may miss the short limit.
+            responses =
+                quick.contains { HistoryAnswer($0) != nil }
+                ? quick : await directory.askAll(path, within: .seconds(5)).compactMap(\.self)
+        } else {
+            responses = [try await connect().readAsMonitor(path)]
+        }
+        let answers = responses.compactMap { HistoryAnswer($0) }
+        if let newest = answers.max(by: { ($0.revision, $1.master) < ($1.revision, $0.master) }) { return newest }
+        guard let refusal = responses.first else { throw CommandFailure("no master answers: see 'tern status'") }
+        throw CommandFailure(
+            refusal["message"]?.string ?? "the masters that answer run a build without a history: see 'tern upgrade'")
+    }
+
+    /// The steps of a pod's creation. `name` may begin with `pod/`, as kubectl prints it.
+    package func trace(pod name: String, namespace: String?) async throws -> CommandReport {
+        let connection = try await connect()
+        let bare = name.replacing(#/^pods?\//#, with: "")
+        guard !bare.isEmpty, !bare.contains("/") else {
+            throw CommandFailure.usage(
+                "'\(name)' is no name of a pod: 'kubectl get pods' lists them, and -n names the namespace")
+        }
+        let path = [namespace ?? connection.namespace, bare].map { percentEncode($0) }.joined(separator: "/")
+        // For a development cluster, this replaces the systemd command that the master suggests as a remedy.
+        let trace = PodTrace.adapted(try await connection.read("/dashboard/pods/\(path)"), to: environment)
+        return CommandReport(lines: PodTraceTable.lines(trace), trace)
+    }
+}

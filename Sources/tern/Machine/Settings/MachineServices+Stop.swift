@@ -1,0 +1,59 @@
+// Ends everything of the cluster on this machine, its containers too. `systemctl stop tern-worker` leaves
+// them running, so that a new version of the worker finds them. The package runs this before it is removed.
+import Logging
+import NodeSetup
+import Operations
+import Program
+import Supervision
+import System
+
+extension MachineServices {
+    /// `graceSeconds` is the time that containers have between SIGTERM and SIGKILL.
+    package func stopEverything(graceSeconds: Int = 10) throws {
+        try requireRoot("to stop services and containers")
+        if Self.hasSystemd {
+            for role in [ServiceFlags.Role.worker, .master] {
+                let unit = Self.unit(role)
+                // A service that starts, or fails again and again, is "activating".
+                guard try !["inactive", "failed"].contains(state(role)) else { continue }
+                try Subprocess.run(["systemctl", "stop", unit])
+                printLine("stopped \(unit)")
+            }
+        }
+        guard let settings = try settings(.worker)?.withKubeletFile() else { return }
+        let directory = settings["--data-dir"] ?? "\(dataDir)/worker"
+        if let runningWorker = WorkerTeardown.runningWorker(directory) {
+            throw CommandFailure("the worker still runs as process \(runningWorker): stop it first")
+        }
+        if let runtime = settings["--container-runtime-endpoint"] {
+            // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
+            SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
+            try dismissGuard()
+            try WorkerTeardown.unmountPersistentVolumes()
+            try NodeFence.releasePods()
+            return printLine("the containers go on in \(runtime): stop them there")
+        }
+        // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.
+        let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
+            .flatMap { $0.split(separator: ",").map(String.init) }
+        // The permit of fenced pods ends 20 s after the worker.
+        let seconds: Int = NodeFence.hasPods ? min(graceSeconds, 10) : graceSeconds
+        if seconds < graceSeconds { printLine("containers get only \(seconds) s, because fenced pods run here") }
+        let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
+            graceSeconds: seconds)
+        if failures.isEmpty { try NodeFence.releasePods() }
+        try dismissGuard()
+        // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
+        if Self.hasSystemd {
+            _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", Self.unit(.worker)])
+        }
+        guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
+        printLine("stopped the containers and removed their network")
+    }
+
+    private func dismissGuard() throws {
+        guard NodeFence.dismissGuard() else {
+            throw CommandFailure("fenced pods do not stop, so the watchdog will reset this machine")
+        }
+    }
+}

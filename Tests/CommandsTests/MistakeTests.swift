@@ -1,0 +1,67 @@
+// Natural mistakes on a command line, and the answers to them. Nothing is run.
+import API
+import ArgumentParser
+import Glibc
+import NIOCore
+import Program
+import Testing
+
+@testable import Commands
+
+@Suite struct MistakeTests {
+    /// The refusal of a line; empty if it parses.
+    private func answer(_ text: String) -> String {
+        let line = CommandWords(text.split(separator: " ").map(String.init))
+        do { try line.requireKnownCommand() } catch { return error.description }
+        do { _ = try Tern.parseAsRoot(line.words) } catch {
+            return line.advice(on: Tern.message(for: error)) ?? Tern.message(for: error)
+        }
+        return ""
+    }
+
+    @Test(arguments: [
+        ("stauts", "'tern status'"), ("health", "'tern status'"), ("reset", "'tern remove'"), ("kil m1", "'tern kill'"),
+        ("completion bash", "--generate-completion-script"), ("token lst", "'tern token list'"),
+        ("keys rotate store", "It has status, replace, finish, extend"), ("test make e2e", "follows after '--'"),
+        ("config set masters --event-ttl 24h", "tern config set ... -- --event-ttl"),
+        ("init --cluster-cidr 10.0.0.0/16", "Flags of 'tern master' follow after '--'"),
+        ("up --master 3", "'--masters'"),
+        ("backup status", "write ./status"), ("init --worker-options --a", "needs --worker"),
+        ("restore --original-is-gone --at 5", "takes only"), ("restore a --rclone-config b", "needs --identity-file"),
+        ("snapshot save a --data-dir b --endpoint c", "excludes"), ("member list --cacert a", "needs --endpoint"),
+        ("sim --cluster --trace", "takes only"), ("doctor --accepted --what-if", "--what-if"),
+        ("token create --ttl 500ms", "from 1s on"), ("undelete a --ago 1d -o yaml", "is for --dry-run")
+    ])
+    func `a mistake gets its cause and the next step`(_ line: String, _ expected: String) {
+        #expect(answer(line).contains(expected), "\(answer(line))")
+    }
+
+    @Test(arguments: [
+        "kill m1", "dev kill m1", "status -ojson", "history --since 7d", "backup saved --keep 2", "backup list",
+        "backup ls",
+        "adopt run --wait-seconds=60 --rehearsal-seconds 1", "member certificate --output c", "test -- make e2e",
+        "down --remove -y", "host m1 -- ip --wait-seconds", "keys --pki-dir a", "config"
+    ])
+    func `a usual line parses`(_ line: String) { #expect(answer(line) == "") }
+
+    @Test func `an alias is replaced only in front of two dashes, and only for its command`() {
+        #expect(
+            CommandWords(["adopt", "run", "--wait-seconds=5", "--", "--wait-seconds"]).words.suffix(3) == [
+                "--timeout=5", "--", "--wait-seconds"
+            ])
+        #expect(CommandWords(["status", "--output", "json"]).words == ["status", "--output", "json"])
+        #expect(CommandWords(["help", "kill"]).words == ["help", "dev", "kill"])
+    }
+
+    @Test func `no type of Swift or NIO reaches the user`() {
+        let errors: [(any Error, String)] = [
+            (CancellationError(), "the command was interrupted"),
+            (IOError(errnoCode: ECONNREFUSED, reason: "connect"), "Connection refused"),
+            (ChannelError.connectTimeout(.seconds(5)), "no answer within 5000 ms")
+        ]
+        for (error, words) in errors {
+            #expect(CommandFailure(explaining: error, mayUseSudo: true).description == words)
+        }
+        #expect(CommandFailure(explaining: ValidationError("wrong"), mayUseSudo: true).status == .usage)
+    }
+}
