@@ -8,13 +8,13 @@ how long a create takes, when each master serves the new kind, the memory of eac
 after. Then compares a custom kind with ConfigMaps, requests with and without policies and webhooks, and objects with
 and without validation rules. Needs root or user namespaces, and openssl; leaves nothing behind.
 """
+import base64
 import http.client
+import http.server
 import json
 import os
 import random
 import re
-import base64
-import http.server
 import shutil
 import signal
 import ssl
@@ -25,12 +25,15 @@ import threading
 import time
 import zlib
 
+from Harness.waiting import Patience
+
 ADDRESSES = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]  # of this namespace's loopback device
 KILOBYTES = [8, 12, 16, 20, 25, 30, 35, 45, 55, 70, 90, 370]
 IDENTITY = ["ca.crt", "ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key", "store-ca.crt", "store-ca.key"]
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 SYLLABLES = "con trol ler re source sta tus of the is to a be for if not field value set name pod node list".split()
 WORDS = ["".join(random.Random(n).choices(SYLLABLES, k=1 + n % 4)) for n in range(1500)]
+PATIENCE = Patience(60, pause_seconds=0.1, tolerated=(OSError,))
 
 
 def prose(chance):
@@ -95,7 +98,7 @@ class Masters:
             data = f"{folder}/m{index + 1}"
             os.mkdir(data)
             if index:
-                self.wait(lambda: set(IDENTITY) <= set(os.listdir(f"{folder}/m1/pki")))
+                PATIENCE.wait("m1 has an identity", lambda: set(IDENTITY) <= set(os.listdir(f"{folder}/m1/pki")))
                 shutil.copytree(f"{folder}/m1/pki", f"{data}/pki")
             self.processes.append(self.launch(index))
         config = subprocess.run([program, "kubeconfig", "--pki-dir", f"{folder}/m1/pki"], check=True,
@@ -108,23 +111,8 @@ class Masters:
         context = ssl.create_default_context(cafile=files["certificate-authority"])
         context.load_cert_chain(files["client-certificate"], files["client-key"])
         self.connections = [http.client.HTTPSConnection(a, 6443, context=context, timeout=60) for a in ADDRESSES]
-        self.wait(lambda: all(self.call(i, "GET", "/readyz")[0] == 200 for i in range(3)))
-        self.wait(lambda: self.call(0, "GET", "/api/v1/namespaces/default")[0] == 200)
-
-    @staticmethod
-    def wait(is_so, seconds=60):
-        end = time.monotonic() + seconds
-        while True:
-            try:
-                if is_so():
-                    return
-            except OSError as error:
-                last = error
-            else:
-                last = "not yet"
-            if time.monotonic() > end:
-                raise SystemExit(f"the masters do not start: {last}")
-            time.sleep(0.1)
+        PATIENCE.wait("all are ready", lambda: all(self.call(i, "GET", "/readyz")[0] == 200 for i in range(3)))
+        PATIENCE.wait("the namespace exists", lambda: self.call(0, "GET", "/api/v1/namespaces/default")[0] == 200)
 
     def call(self, master, method, path, body=None):
         connection = self.connections[master]
@@ -147,7 +135,7 @@ class Masters:
         self.processes[index].wait()
         start = time.perf_counter()
         self.processes[index] = self.launch(index)
-        self.wait(lambda: self.call(index, "GET", "/readyz")[0] == 200)
+        PATIENCE.wait("the master is ready", lambda: self.call(index, "GET", "/readyz")[0] == 200)
         return time.perf_counter() - start
 
     def end(self):

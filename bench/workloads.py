@@ -26,7 +26,7 @@ import time
 import urllib.request
 
 import definitions
-from definitions import ADDRESSES
+from definitions import ADDRESSES, PATIENCE
 
 PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 MISSING = """no {} in {!r}. Get the programs, outside this tree, and name their directory:
@@ -94,7 +94,7 @@ class Upstream:
             "--service-account-signing-key-file=key.pem", "--service-cluster-ip-range=10.96.0.0/16",
             "--etcd-servers=" + ",".join(f"http://{address}:2379" for address in ADDRESSES))
         connection = Connection(self, 0)
-        definitions.Masters.wait(lambda: connection.call("GET", "/readyz")[0] == 200)
+        PATIENCE.wait("the server is ready", lambda: connection.call("GET", "/readyz")[0] == 200)
         fast = ["--kubeconfig=config", "--kube-api-qps=5000", "--kube-api-burst=5000", "--secure-port=0"]
         self.spawn("kube-scheduler", f"{self.programs}/kube-scheduler", *fast)
         self.spawn(
@@ -111,7 +111,7 @@ class Upstream:
                 f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
                 f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={cluster}")
         # kube-apiserver asks once, at its start, what this version of etcd can do.
-        definitions.Masters.wait(lambda: urllib.request.urlopen(f"http://{ADDRESSES[0]}:2379/health", timeout=5))
+        PATIENCE.wait("etcd is healthy", lambda: urllib.request.urlopen(f"http://{ADDRESSES[0]}:2379/health", timeout=5))
 
     def config(self):
         with open(f"{self.folder}/ca.pem", "rb") as file:
@@ -287,10 +287,10 @@ def add_nodes(clients, count):
     def are_open():
         nodes = json.loads(clients.call("GET", "/api/v1/nodes"))["items"]
         return len(nodes) == count and not any(each["spec"].get("taints") for each in nodes)
-    definitions.Masters.wait(are_open, 300)
-    definitions.Masters.wait(
-        lambda: "default" in [each["metadata"]["name"] for each in json.loads(
-            clients.call("GET", "/api/v1/namespaces/default/serviceaccounts"))["items"]], 60)
+    PATIENCE.wait("the nodes take pods", are_open, 300)
+    PATIENCE.wait(
+        "the namespace has its account", lambda: "default" in [each["metadata"]["name"] for each in json.loads(
+            clients.call("GET", "/api/v1/namespaces/default/serviceaccounts"))["items"]])
 
 
 def measures(system, clients, sizes):

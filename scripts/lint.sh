@@ -1,6 +1,7 @@
 #!/bin/sh
-# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Python outside Tests. It passes
-# over the files of lint-exempt.txt. `lint.sh changed` reads only files that differ from the upstream branch.
+# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Tests/Harness and on Python
+# outside Tests. It passes over the files of lint-exempt.txt. `lint.sh changed` reads only files that differ from the
+# upstream branch.
 set -eu
 cd "$(dirname "$0")/.."
 tools=.build/tools
@@ -18,7 +19,7 @@ files=$(candidates "$@" | grep -vxFf scripts/lint-exempt.txt | sort || true)
 of_language() {
   echo "$files" | grep "\\.$1\$" || true
   echo "$files" | grep -E '(^|/)[^./]+$' | while read -r file; do
-    if head -n 1 "$file" | grep -aqE "^#!.*[/ ]($2)( |\$)"; then echo "$file"; fi
+    if [ -f "$file" ] && head -n 1 "$file" | grep -aqE "^#!.*[/ ]($2)( |\$)"; then echo "$file"; fi
   done
 }
 # on FILES COMMAND...: one file a line.
@@ -54,7 +55,7 @@ python=$(of_language py 'python3?')
 [ -z "$python" ] || get_python_linters
 on "$python" "$tools/lint/bin/ruff" check --quiet --config scripts/ruff.toml || status=1
 # A folder at a time, because each program has a `__main__` and imports its neighbours by their bare names.
-typed=$(echo "$python" | grep -v '^Tests/' || true)
+typed=$(echo "$python" | awk '!/^Tests\// || /^Tests\/Harness\//')
 for folder in $(on "$typed" dirname | sort -u); do
   on "$(echo "$typed" | grep "^\(\./\)\?${folder#.}/\?[^/]*\$")" "$tools/lint/bin/mypy" --strict --no-error-summary \
     --cache-dir ".build/mypy/$folder" || status=1

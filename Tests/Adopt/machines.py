@@ -11,11 +11,10 @@ import shutil
 import signal
 import subprocess
 import tarfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from disk import Disk
+from Harness.waiting import Patience
 
 HERE = Path(__file__).resolve().parent
 PROGRAMS = [
@@ -57,6 +56,7 @@ disable_apparmor = true
 cni.bin_dir = "/usr/lib/cni"
 containerd.runtimes.runc = {runtime_type = "io.containerd.runc.v2", base_runtime_spec = "/etc/containerd/spec.json"}
 """
+wait = Patience(300, pause_seconds=2, tolerated=(RuntimeError, OSError)).wait
 
 
 def run(*words: object, stdin: str = "") -> str:
@@ -64,18 +64,6 @@ def run(*words: object, stdin: str = "") -> str:
     if result.returncode:
         raise RuntimeError(f"{' '.join(map(str, words))}:\n{result.stdout[-3000:]}{result.stderr[-3000:]}")
     return result.stdout
-
-
-def wait(condition: str, holds: Callable[[], object], seconds: int = 300) -> None:
-    deadline, problem = time.monotonic() + seconds, None
-    while time.monotonic() < deadline:
-        try:
-            if holds():
-                return
-        except (RuntimeError, OSError) as error:
-            problem = error
-        time.sleep(2)
-    raise RuntimeError(f"waited in vain until {condition}: {problem}")
 
 
 def archive(files: dict[str, bytes | str]) -> bytes:

@@ -9,11 +9,12 @@ import ssl
 import subprocess
 import sys
 import tempfile
-import time
 from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir
 from pathlib import Path
+
+from Harness.waiting import UNANSWERED, Patience
 
 AMD64, ARM64 = sys.argv[1:]
 NAMES = {AMD64: "amd64", ARM64: "arm64"}
@@ -22,6 +23,7 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 WRITES, WRITE_BYTES, WRITERS = 8_400, 1000, 20
 STORE_TLS = ["--cacert=ca.crt", "--cert=client.crt", "--key=client.key"]
 processes = []
+wait = Patience(600, pause_seconds=1, tolerated=(*UNANSWERED, RuntimeError)).wait
 
 
 def run(*words):
@@ -35,18 +37,6 @@ def spawn(name, *words):
     with Path(f"{name}.log").open("ab") as log:
         processes.append(subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
     return processes[-1]
-
-
-def wait(condition, holds):
-    deadline, cause = time.monotonic() + 600, None
-    while time.monotonic() < deadline:
-        try:
-            if found := holds():
-                return found
-        except (OSError, RuntimeError, http.client.HTTPException) as error:
-            cause = error
-        time.sleep(1)
-    raise RuntimeError(f"waited in vain until {condition}: {cause}")
 
 
 class Master:

@@ -15,8 +15,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import Cluster, Failure, wait_for
+from cluster import Cluster, wait_for
 from faults import ROWS, Fault, Row
+from Harness import Failure
 from signals import SIGNALS, Prometheus, names
 
 RECOVERY_SECONDS = 30

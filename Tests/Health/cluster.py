@@ -9,31 +9,21 @@ import shutil
 import ssl
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from Harness import Failure
+from Harness.waiting import Patience
 
 MASTERS = ("m1", "m2", "m3")
 WORKERS = ("w1", "w2")
 TRAP = "trap"
 CLONE_NEWNET = 0x40000000
-
-
-class Failure(Exception):
-    """The test cannot go on with this row."""
+wait_for = Patience(120).wait
 
 
 def address(host: str) -> str:
     return f"10.89.0.{1 if host in MASTERS else 2}{host[1]}"
-
-
-def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise Failure(f"not within {seconds:.0f} s: {what}")
-        time.sleep(0.5)
 
 
 def pod(name: str, node: str, image: str, **container: object) -> dict:

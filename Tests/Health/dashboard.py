@@ -10,8 +10,9 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import MASTERS, Cluster, Failure, wait_for
+from cluster import MASTERS, Cluster, wait_for
 from faults import killed
+from Harness import Failure
 
 FLAGS = (
     "--headless",

@@ -7,7 +7,8 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, TRAP, Cluster, Failure, address, pod, wait_for
+from cluster import MASTERS, TRAP, Cluster, address, pod, wait_for
+from Harness import Failure
 
 
 @dataclass

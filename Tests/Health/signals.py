@@ -8,7 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, WORKERS, Cluster, Failure, address, wait_for
+from cluster import MASTERS, WORKERS, Cluster, address, wait_for
+from Harness import Failure
 
 MONITORING = Path(__file__).resolve().parents[2] / "packaging/monitoring"
 LEVELS = ("ok", "at risk", "failing")

@@ -8,10 +8,10 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 import page
+from Harness.waiting import Patience
 from page import Failure, Step
 
 PAGE: Path = Path(__file__).resolve().parents[2] / "docs/start/tutorial.md"
@@ -56,19 +56,17 @@ class Terminal:
 def follow(step: Step, terminal: Terminal) -> list[str]:
     """Repeats a command only where the page tells its reader to."""
     print(f"$ {step.command}", flush=True)
-    deadline = time.monotonic() + REPEAT_SECONDS_MAX
-    while True:
-        output = ""
+
+    def attempt() -> list[str]:
+        output = terminal.run(step.command)
         try:
-            output = terminal.run(step.command)
             excerpt = step.excerpt(output)
         except Failure as failure:
-            if not step.repeats or time.monotonic() > deadline:
-                raise Failure(f"{failure}\n{output}") from failure
-            time.sleep(2)
-        else:
-            print(output, end="", flush=True)
-            return excerpt
+            raise Failure(f"{failure}\n{output}") from failure
+        print(output, end="", flush=True)
+        return excerpt
+
+    return Patience(REPEAT_SECONDS_MAX if step.repeats else 0, pause_seconds=2, tolerated=(Failure,)).retry(attempt)
 
 
 def main() -> None:

@@ -17,6 +17,7 @@ from random import Random
 import kinds
 from bases import BASES
 from client import Client, Credentials
+from Harness.waiting import Patience
 
 BYTES_MAX = 1_200_000
 MEMORY_MAX = 1 << 30
@@ -151,10 +152,7 @@ class Run:
             self.send("its user", "v1", "pods", name, {"spec": pod}, self.namespace)
 
     def wait(self, what, is_done):
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not is_done():
-            assert time.monotonic() < deadline, f"the neighbour waits in vain for {what}"
-            time.sleep(0.3)
+        Patience(PATIENCE_SECONDS, pause_seconds=0.3).wait(f"the neighbour has {what}", is_done)
 
     def check_neighbour(self):
         began, labels = time.monotonic(), {"app": "web"}

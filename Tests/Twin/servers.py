@@ -1,12 +1,12 @@
 """Starts and ends the control planes. Each has a folder and an address of loopback, and knows the user `twin`."""
 import http.client
 import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
 
 import references
 from client import GO_SETTINGS, Client, Credentials
+from Harness.waiting import UNANSWERED, Overdue, Patience
 
 USER = "twin"
 START_SECONDS_MAX = 180
@@ -83,17 +83,10 @@ class ControlPlane:
         return (self.folder / f"{name}.log").read_text(errors="replace")[-3000:]
 
     def wait(self, condition: str, holds: Callable[[], bool], pause: float = 0.05) -> None:
-        deadline, cause = time.monotonic() + START_SECONDS_MAX, ""
-        while time.monotonic() < deadline:
-            self.check()
-            try:
-                if holds():
-                    return
-            except (OSError, http.client.HTTPException) as error:
-                cause = f": {error}"
-            time.sleep(pause)
-        log = self._log_end(list(self.processes)[-1])
-        raise RuntimeError(f"{self.name}: waited {START_SECONDS_MAX} s in vain until {condition}{cause}\n{log}")
+        try:
+            Patience(START_SECONDS_MAX, pause, UNANSWERED).wait(condition, lambda: self.check() or holds())
+        except Overdue as error:
+            raise Overdue(f"{self.name}: {error}\n{self._log_end(list(self.processes)[-1])}") from None
 
     def end(self) -> None:
         for process in self.processes.values():

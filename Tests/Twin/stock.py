@@ -3,11 +3,12 @@
 They run on the host m3, which has no worker, under a second address. So they end with the cluster.
 """
 import subprocess
-import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from growth import connect
+from Harness.waiting import Overdue, Patience
 from tree import get, text
 
 NODE, HOST, ADDRESS = "stock", "m3", "10.89.0.30"
@@ -116,12 +117,15 @@ class Cluster:
             self.processes[name] = subprocess.Popen([self.program, "host", HOST, "--", *words], stdout=log, stderr=log)
 
     def wait(self, condition: str, holds: Callable[[], object]) -> None:
-        deadline = time.monotonic() + START_SECONDS_MAX
-        while not holds():
-            if time.monotonic() > deadline or any(each.poll() is not None for each in self.processes.values()):
-                logs = "".join(f"\n{name}: {Path(f'{name}.log').read_text()[-2000:]}" for name in self.processes)
-                raise RuntimeError(f"waited in vain until {condition}{logs}")
-            time.sleep(0.5)
+        def has_ended() -> bool:
+            return any(each.poll() is not None for each in self.processes.values())
+
+        with suppress(Overdue):
+            Patience(START_SECONDS_MAX).wait(condition, lambda: has_ended() or holds())
+            if not has_ended():
+                return
+        logs = "".join(f"\n{name}: {Path(f'{name}.log').read_text()[-2000:]}" for name in self.processes)
+        raise RuntimeError(f"waited in vain until {condition}{logs}")
 
     def end(self) -> None:
         self.tern("down")

@@ -8,29 +8,19 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable
 from pathlib import Path
+
+from Harness.waiting import Patience
 
 ADDRESSES: dict[str, str] = {"m1": "10.89.0.11", "m2": "10.89.0.12", "m3": "10.89.0.13"}
 SECONDS_MAX: int = 300
+wait = Patience(SECONDS_MAX, tolerated=(subprocess.CalledProcessError,)).wait
 
 
 class Fault(enum.Enum):
     KILLED = "killed"
     FROZEN = "frozen"
     CUT_OFF = "cut off"
-
-
-def wait(condition: str, holds: Callable[[], object]) -> None:
-    deadline, problem = time.monotonic() + SECONDS_MAX, ""
-    while time.monotonic() < deadline:
-        try:
-            if holds():
-                return
-        except subprocess.CalledProcessError as error:
-            problem = error.stderr
-        time.sleep(0.5)
-    raise SystemExit(f"waited in vain until {condition}: {problem}")
 
 
 class Plane:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TextIO, TypeVar
 
 from api import API, Unanswered
+from Harness.waiting import Patience
 from load import Clients
 from machines import Machine, Result, delete, mount, together
 from plan import MASTERS, WORKERS, Kind, Mishap, Step
@@ -40,14 +41,7 @@ def slowness() -> float:
 
 
 def eventually(attempt: Callable[[], Value], seconds: float = 90) -> Value:
-    end = time.monotonic() + seconds * slowness()
-    while True:
-        try:
-            return attempt()
-        except (Broken, Unanswered):
-            if time.monotonic() > end:
-                raise
-            time.sleep(1)
+    return Patience(seconds * slowness(), pause_seconds=1, tolerated=(Broken, Unanswered)).retry(attempt)
 
 
 @dataclass(frozen=True)

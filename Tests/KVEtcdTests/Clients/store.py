@@ -11,10 +11,12 @@ import signal
 import socket
 import subprocess
 import sys
-import time
+
+from Harness.waiting import UNANSWERED, Patience
 
 PATIENCE_SECONDS = 90
 _given = set()
+eventually = Patience(PATIENCE_SECONDS, pause_seconds=0.1, tolerated=UNANSWERED).wait
 
 
 def free_port():
@@ -25,19 +27,6 @@ def free_port():
             if port not in _given and probe.connect_ex(("127.0.0.1", port)) != 0:
                 _given.add(port)
                 return port
-
-
-def eventually(what, find):
-    """Returns the first true result. A server that does not answer yet counts as false."""
-    end, last = time.monotonic() + PATIENCE_SECONDS, None
-    while time.monotonic() < end:
-        try:
-            if last := find():
-                return last
-        except (OSError, http.client.HTTPException) as error:
-            last = error
-        time.sleep(0.1)
-    raise AssertionError(f"not within {PATIENCE_SECONDS} s: {what} ({last!r})")
 
 
 def ask(port, path, body=None):
