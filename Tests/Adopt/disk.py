@@ -4,8 +4,9 @@ import fcntl
 import os
 import shutil
 import struct
-import subprocess
 from pathlib import Path
+
+from Harness.commands import run
 
 EXT4_IOC_SHUTDOWN = 0x8004587D
 WITHOUT_FLUSH = 2
@@ -22,8 +23,8 @@ class Disk:
             return
         if not self.image.exists():
             self.path.mkdir(parents=True)
-            subprocess.run(["mkfs.ext4", "-q", self.image, "16G"], check=True, stdout=subprocess.DEVNULL)
-        subprocess.run(["mount", "-o", "loop,noinit_itable", self.image, self.path], check=True)
+            run("mkfs.ext4", "-q", self.image, "16G")
+        run("mount", "-o", "loop,noinit_itable", self.image, self.path)
         for name in FOLDERS:
             (self.path / name).mkdir(exist_ok=True)
             if not (self.folder / name).is_symlink():
@@ -41,9 +42,9 @@ class Disk:
 
     def recover(self) -> None:
         """After `halt`. Other mount namespaces still hold the halted file system, so a copy takes its place."""
-        subprocess.run(["umount", "--lazy", self.path], check=True)
+        run("umount", "--lazy", self.path)
         copy = self.image.with_suffix(".next")
-        subprocess.run(["cp", "--sparse=always", self.image, copy], check=True)
+        run("cp", "--sparse=always", self.image, copy)
         copy.rename(self.image)
         self.attach()
 
@@ -55,5 +56,5 @@ class Disk:
             if (self.path / "var/log").exists():
                 shutil.copytree(self.path / "var/log", self.folder / "log", symlinks=True)
         finally:
-            subprocess.run(["umount", "--lazy", self.path], check=True)
+            run("umount", "--lazy", self.path)
             self.image.unlink()

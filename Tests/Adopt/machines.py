@@ -14,6 +14,7 @@ import tarfile
 from pathlib import Path
 
 from disk import Disk
+from Harness.commands import Commands, attempt
 from Harness.waiting import Patience
 
 HERE = Path(__file__).resolve().parent
@@ -56,14 +57,8 @@ disable_apparmor = true
 cni.bin_dir = "/usr/lib/cni"
 containerd.runtimes.runc = {runtime_type = "io.containerd.runc.v2", base_runtime_spec = "/etc/containerd/spec.json"}
 """
+run = Commands(seconds=SECONDS_MAX).run
 wait = Patience(300, pause_seconds=2, tolerated=(RuntimeError, OSError)).wait
-
-
-def run(*words: object, stdin: str = "") -> str:
-    result = subprocess.run(list(map(str, words)), input=stdin, capture_output=True, text=True, timeout=SECONDS_MAX)
-    if result.returncode:
-        raise RuntimeError(f"{' '.join(map(str, words))}:\n{result.stdout[-3000:]}{result.stderr[-3000:]}")
-    return result.stdout
 
 
 def archive(files: dict[str, bytes | str]) -> bytes:
@@ -83,7 +78,7 @@ def archive(files: dict[str, bytes | str]) -> bytes:
 def busybox() -> dict[str, bytes]:
     """The program with its loader and libraries, if it has any: a sandbox does not see the machine's /usr."""
     program = shutil.which("busybox", path=PATH) or "/bin/busybox"
-    listing = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    listing = attempt("ldd", program).stdout
     paths = [word for word in listing.split() if word.startswith("/")]
     libraries = {"usr" + path.removeprefix("/usr"): Path(path).read_bytes() for path in paths}
     return {"busybox": Path(program).read_bytes(), **libraries}

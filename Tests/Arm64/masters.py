@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir
 from pathlib import Path
 
+from Harness.commands import Commands
 from Harness.waiting import UNANSWERED, Patience
 
 AMD64, ARM64 = sys.argv[1:]
@@ -23,14 +24,8 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 WRITES, WRITE_BYTES, WRITERS = 8_400, 1000, 20
 STORE_TLS = ["--cacert=ca.crt", "--cert=client.crt", "--key=client.key"]
 processes = []
+run = Commands(seconds=600).run
 wait = Patience(600, pause_seconds=1, tolerated=(*UNANSWERED, RuntimeError)).wait
-
-
-def run(*words):
-    result = subprocess.run(words, capture_output=True, text=True, check=False, timeout=600)
-    if result.returncode:
-        raise RuntimeError(f"{' '.join(words)}: {result.stderr}")
-    return result.stdout
 
 
 def spawn(name, *words):

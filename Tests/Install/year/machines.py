@@ -3,13 +3,14 @@
 import ctypes
 import os
 import re
-import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
+
+from Harness.commands import attempt, run
 
 Item = TypeVar("Item")
 CLONE_NEWNET: int = 0x40000000
@@ -18,8 +19,7 @@ COMMAND_SECONDS_MAX: int = 900
 
 def host(script: str, *arguments: object) -> str:
     """Runs a script that may use the functions and variables of machines.sh."""
-    command = ["sh", "-ec", f". Tests/Install/machines.sh; shared=$work/shared; {script}", "sh", *map(str, arguments)]
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    return run("sh", "-ec", f". Tests/Install/machines.sh; shared=$work/shared; {script}", "sh", *arguments).strip()
 
 
 WORK: Path = Path(host('echo "$work"'))
@@ -132,8 +132,7 @@ class Machine:
         self.pid = host('boot "$1" "$2"; first_process "$1"', self.label, self.address)
         # The new device has another MAC address, which real hardware would not.
         for namespace in Path("/run/netns").glob(f"{TAG}*"):
-            flush = ["ip", "-n", namespace.name, "neighbour", "flush", "to", self.address]
-            subprocess.run(flush, capture_output=True, check=False)  # that machine may be going off
+            attempt("ip", "-n", namespace.name, "neighbour", "flush", "to", self.address)  # it may be going off
 
     def power_off(self) -> None:
         self.pid = ""
@@ -141,13 +140,7 @@ class Machine:
 
     def run(self, command: str) -> Result:
         environment = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "timeout", str(COMMAND_SECONDS_MAX)]
-        ended = subprocess.run(
-            ["nsenter", "-t", self.pid, "-a", *environment, "sh", "-c", command],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            errors="replace",
-        )
+        ended = attempt("nsenter", "-t", self.pid, "-a", *environment, "sh", "-c", command, merged=True)
         return Result(ended.returncode == 0, ended.stdout)
 
     def save_disk(self, target: Path) -> None:
