@@ -10,7 +10,6 @@ the pods. Needs root and python3-grpcio.
 import argparse
 import base64
 import concurrent.futures
-import ctypes
 import http.client
 import json
 import os
@@ -26,12 +25,12 @@ import threading
 import time
 
 import grpc
+from Harness.network import entered
 
 PARTS = ["starts", "together", "services"]
 IMAGE, WORKER = "tern.local/tools:1", "w1"
 PODS, SLICES = "/api/v1/namespaces/default/pods", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 TIMEOUT = 600
-CLONE_NEWNET = 0x40000000
 NETFILTER, TABLES_GROUP = 12, 7  # NETLINK_NETFILTER, NFNLGRP_NFTABLES
 ENDPOINTS = 5  # of each Service
 CALLS = 16  # to the runtime at a time
@@ -234,17 +233,11 @@ class Rules:
     """Hears each change of the worker's nftables."""
 
     def __init__(self, pid):
-        def listen():  # A thread alone enters the worker's network.
-            with open(f"/proc/{pid}/ns/net") as file:
-                if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), CLONE_NEWNET):
-                    raise OSError(ctypes.get_errno(), "setns")
-            made = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER)
-            made.setsockopt(socket.SOL_SOCKET, 33, 64 << 20)  # SO_RCVBUFFORCE
-            made.bind((0, 1 << (TABLES_GROUP - 1)))
-            made.settimeout(30)
-            return made
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            self.socket = pool.submit(listen).result()
+        with entered(f"/proc/{pid}/ns/net"):
+            self.socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER)
+        self.socket.setsockopt(socket.SOL_SOCKET, 33, 64 << 20)  # SO_RCVBUFFORCE
+        self.socket.bind((0, 1 << (TABLES_GROUP - 1)))
+        self.socket.settimeout(30)
 
     def wait(self, address):
         """Until the kernel tells of a change with this address."""

@@ -1,24 +1,22 @@
 """A development cluster in a folder of its own, with a small application, and the ways to reach both."""
 
-import ctypes
 import hashlib
-import http.client
 import json
 import os
 import shutil
-import ssl
 import subprocess
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 from Harness import Failure
-from Harness.waiting import Patience
+from Harness.api import Connection, Credentials
+from Harness.network import entered
+from Harness.waiting import UNANSWERED, Patience
 
 MASTERS = ("m1", "m2", "m3")
 WORKERS = ("w1", "w2")
 TRAP = "trap"
-CLONE_NEWNET = 0x40000000
 wait_for = Patience(120).wait
 
 
@@ -56,9 +54,7 @@ class Cluster:
     def start(self) -> None:
         """The application is a Service whose only pod is on w2, and a client's pod there."""
         self.tern("up", seconds=600)
-        self.tls = ssl.create_default_context(cafile=self.pki / "ca.crt")
-        self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        self.tls.load_cert_chain(self.pki / "admin.crt", self.pki / "admin.key")
+        self.tls = Credentials(self.pki / "ca.crt", self.pki / "admin.crt", self.pki / "admin.key").tls()
         self.kubectl("create", "namespace", TRAP)
         self.create(pod("web", "w2", "web"))
         self.create(pod("client", "w2", "tools"))
@@ -103,27 +99,12 @@ class Cluster:
 
     def get(self, host: str, port: int, path: str, *, secure: bool = True, origin: str = "sw") -> tuple[int, str]:
         """The status and the body of a request from the network of `origin`. The status is 0 without an answer."""
-
-        def request() -> tuple[int, str]:
-            with open(self.network(origin)) as namespace:
-                if ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET):
-                    raise Failure(f"cannot enter the network of {origin}")
-            if secure:
-                connection = http.client.HTTPSConnection(host, port, timeout=3, context=self.tls)
-            else:
-                connection = http.client.HTTPConnection(host, port, timeout=3)
+        with entered(self.network(origin)), closing(Connection(host, port, self.tls if secure else None, 3)) as link:
             try:
-                connection.request("GET", path)
-                response = connection.getresponse()
-                return response.status, response.read().decode(errors="replace")
-            except (OSError, http.client.HTTPException) as error:
+                status, body = link.call("GET", path)
+                return status, body.decode(errors="replace")
+            except UNANSWERED as error:
                 return 0, repr(error)
-            finally:
-                connection.close()
-
-        # Only this thread changes its network.
-        with ThreadPoolExecutor(1) as thread:
-            return thread.submit(request).result()
 
     def ask(self, master: str, path: str) -> tuple[int, str]:
         return self.get(address(master), 6443, path)

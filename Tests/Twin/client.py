@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import transports
+from Harness.api import PORT, Credentials, kubeconfig
 from manners import PLAIN, Manner, Transport
 from transports import REQUEST_SECONDS_MAX, Reply
 from tree import JSON, text
 
-PORT = 6443
 IDLE_SECONDS_MAX = 60
 # The programs of Kubernetes collect their garbage less often, which saves CPU time.
 GO_SETTINGS = {"GOGC": "400"}
@@ -28,14 +28,6 @@ class Answer:
     code: int
     body: JSON = None
     warnings: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class Credentials:
-    """Files in PEM format."""
-    authority: Path
-    certificate: Path
-    key: Path
 
 
 class Client:
@@ -51,12 +43,8 @@ class Client:
         self.folder, self.port, self.credentials = folder, port, credentials
         self.may_panic = False
         self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
-        cluster = {"server": f"https://{addresses[0]}:{port}", "certificate-authority": str(credentials.authority)}
         user = {"client-certificate": str(credentials.certificate), "client-key": str(credentials.key)}
-        (folder / "kubeconfig").write_text(text({
-            "apiVersion": "v1", "kind": "Config", "current-context": "twin",
-            "clusters": [{"name": "twin", "cluster": cluster}], "users": [{"name": "twin", "user": user}],
-            "contexts": [{"name": "twin", "context": {"cluster": "twin", "user": "twin"}}]}))
+        (folder / "kubeconfig").write_text(kubeconfig(f"https://{addresses[0]}:{port}", credentials.authority, user))
 
     def turn_to(self, master: int) -> None:
         """This thread's next request goes to that server."""

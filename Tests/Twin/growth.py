@@ -3,7 +3,6 @@ the development cluster of the current directory. Meanwhile another namespace's 
 work, and no master or worker may pass a cap on memory. Cluster-wide kinds, which only administrators write, are dry
 runs."""
 import argparse
-import base64
 import hashlib
 import http.client
 import json
@@ -16,7 +15,8 @@ from random import Random
 
 import kinds
 from bases import BASES
-from client import Client, Credentials
+from client import Client
+from Harness.api import Credentials
 from Harness.waiting import Patience
 
 BYTES_MAX = 1_200_000
@@ -33,12 +33,8 @@ def kubectl(*words):
 
 
 def connect(folder):
-    config = json.loads(kubectl("config", "view", "--flatten", "--minify", "-o", "json").stdout)
-    fields = config["clusters"][0]["cluster"] | config["users"][0]["user"]
-    files = [folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
-    for file in files:
-        file.write_bytes(base64.b64decode(fields[f"{file.name}-data"]))
-    return Client(["127.0.0.1"], Credentials(*files), Path("kubectl"), folder, int(Path(".tern/port").read_text()))
+    credentials = Credentials.extract(Path(".tern/kubeconfig").read_text(), folder)
+    return Client(["127.0.0.1"], credentials, Path("kubectl"), folder, int(Path(".tern/port").read_text()))
 
 
 def places(value, at=()):

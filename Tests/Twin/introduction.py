@@ -2,7 +2,8 @@
 import re
 import subprocess
 
-from client import Client, Credentials
+from client import Client
+from Harness.api import Credentials
 from manners import Manner
 from servers import USER, ControlPlane
 from transports import REQUEST_SECONDS_MAX

@@ -1,12 +1,10 @@
 """Tern's side of the twin: three masters, of which the last lags behind a relay and can leave and return."""
-import base64
-import re
 import shutil
 import subprocess
 import threading
 from pathlib import Path
 
-from client import PORT, Credentials
+from Harness.api import PORT, Credentials
 from relay import Relay
 from servers import CONTROLLER_OPTIONS, LAGGARD, USER, ControlPlane
 
@@ -42,11 +40,7 @@ class Tern(ControlPlane):
         for master in range(1, len(self.addresses)):
             shutil.copytree(self.folder / "m1/pki", self.folder / _name(master) / "pki")
             self._spawn(master)
-        config = self._kubeconfig()
-        files = [self.folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
-        for file in files:
-            file.write_bytes(base64.b64decode(re.findall(file.name + r'-data: *"?([^\s"]+)', config)[0]))
-        return Credentials(*files)
+        return Credentials.extract(self._kubeconfig(), self.folder)
 
     def start(self) -> None:
         super().start()

@@ -1,11 +1,12 @@
 """Starts and ends the control planes. Each has a folder and an address of loopback, and knows the user `twin`."""
-import http.client
 import subprocess
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import references
-from client import GO_SETTINGS, Client, Credentials
+from client import GO_SETTINGS, Client
+from Harness.api import Connection, Credentials
 from Harness.waiting import UNANSWERED, Overdue, Patience
 
 USER = "twin"
@@ -142,9 +143,5 @@ class Kubernetes(ControlPlane):
         super().start_controllers()
 
     def _is_store_healthy(self) -> bool:
-        connection = http.client.HTTPConnection(self.address, 2379, timeout=5)
-        try:
-            connection.request("GET", "/health")
-            return connection.getresponse().status == 200
-        finally:
-            connection.close()
+        with closing(Connection(self.address, 2379, None, 5)) as connection:
+            return connection.call("GET", "/health")[0] == 200

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from growth import connect
+from Harness.api import kubeconfig
 from Harness.waiting import Overdue, Patience
 from tree import get, text
 
@@ -82,12 +83,8 @@ class Cluster:
         for number, (name, value) in enumerate(KERNEL.items()):
             self.on(HOST, f"echo {value} >/run/kernel{number}; mount --bind /run/kernel{number} /proc/sys/{name}")
         authority = f"{self.folder}/certificate-authority"
-        cluster = {"server": "https://10.89.0.11:6443", "certificate-authority": authority}
         user = {"token": self.tern("token", "create", "--quiet").strip()}
-        Path("bootstrap.json").write_text(text({
-            "apiVersion": "v1", "kind": "Config", "clusters": [{"name": NODE, "cluster": cluster}],
-            "users": [{"name": NODE, "user": user}], "current-context": NODE,
-            "contexts": [{"name": NODE, "context": {"cluster": NODE, "user": NODE}}]}))
+        Path("bootstrap.json").write_text(kubeconfig("https://10.89.0.11:6443", Path(authority), user))
         Path("kubelet.json").write_text(text({**KUBELET, "authentication": {"x509": {"clientCAFile": authority}}}))
         self._spawn_kubelet()
 

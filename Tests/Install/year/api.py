@@ -1,18 +1,20 @@
 """A small client of the API, because a start of kubectl costs more than a whole check."""
 
-import base64
 import functools
 import http.client
 import json
-import re
 import ssl
 import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
-from machines import TAG, Machine, network
+from Harness import Failure
+from Harness.api import Connection, Credentials, field
+from Harness.network import entered
+from machines import TAG, Machine
 
 Object = dict[str, Any]
 CORE: str = "/api/v1/namespaces/default"
@@ -23,24 +25,10 @@ class Unanswered(Exception):
     """A request has failed, and may have taken effect."""
 
 
-def field(kubeconfig: str, name: str) -> str:
-    if not (found := re.search(rf" {name}: (\S+)", kubeconfig)):
-        raise Unanswered(f"the kubeconfig has no {name}")
-    return found[1]
-
-
 @functools.lru_cache(maxsize=32)
 def credentials(kubeconfig: str) -> ssl.SSLContext:
-    authority, certificate, key = (
-        base64.b64decode(field(kubeconfig, f"{name}-data")).decode()
-        for name in ("certificate-authority", "client-certificate", "client-key")
-    )
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(cadata=authority)
-    with tempfile.NamedTemporaryFile("w") as file:
-        print(certificate, key, sep="\n", file=file, flush=True)
-        context.load_cert_chain(file.name)
-    return context
+    with tempfile.TemporaryDirectory() as folder:
+        return Credentials.extract(kubeconfig, Path(folder)).tls()
 
 
 def connection(server: str, kubeconfig: str, seconds: float) -> http.client.HTTPSConnection:
@@ -48,7 +36,7 @@ def connection(server: str, kubeconfig: str, seconds: float) -> http.client.HTTP
     link, used = IDLE.pop((server, kubeconfig), (None, 0))
     if not link or time.monotonic() - used > 3:
         link = http.client.HTTPSConnection(server, timeout=seconds, context=credentials(kubeconfig))
-        with network(TAG):
+        with entered(f"/run/netns/{TAG}"):
             link.connect()
     link.sock.settimeout(seconds)
     return link
@@ -76,7 +64,7 @@ class API:
             yield from response if "watch=" in path else [response.read()]
             if link.sock and "watch=" not in path:
                 IDLE[server, kubeconfig] = (link, time.monotonic())
-        except (OSError, http.client.HTTPException) as error:
+        except (OSError, http.client.HTTPException, Failure) as error:
             raise Unanswered(f"{subject}: {error!r}") from error
 
     def call(self, method: str, path: str, body: Object | None = None) -> Object:
@@ -90,9 +78,8 @@ class API:
 def fetch(machine: Machine, address: str) -> str:
     """What the application answers to a program on that machine."""
     try:
-        with closing(http.client.HTTPConnection(address, 8080, timeout=5)) as link, network(machine.namespace):
-            link.request("GET", "/")
-            return link.getresponse().read().decode().strip()
+        with closing(Connection(address, 8080, None, 5)) as link, entered(f"/run/netns/{machine.namespace}"):
+            return link.call("GET", "/")[1].decode().strip()
     except (OSError, http.client.HTTPException) as error:
         return repr(error)
 

@@ -1,11 +1,10 @@
 """The machines of machines.sh, with cheap disks: each is an overlay on the prepared system and the package."""
 
-import ctypes
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
@@ -13,7 +12,6 @@ from typing import TypeVar
 from Harness.commands import attempt, run
 
 Item = TypeVar("Item")
-CLONE_NEWNET: int = 0x40000000
 COMMAND_SECONDS_MAX: int = 900
 
 
@@ -31,22 +29,6 @@ LAYERS: list[Path] = []  # what a new disk has, with the newest package first
 def together(action: Callable[[Item], object], items: Iterable[Item]) -> None:
     with ThreadPoolExecutor() as pool:
         list(pool.map(action, items))
-
-
-@contextmanager
-def network(namespace: str) -> Iterator[None]:
-    """The sockets that this thread opens meanwhile belong to that namespace."""
-
-    def enter(descriptor: int) -> None:
-        if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET) != 0:
-            raise OSError(ctypes.get_errno(), "setns")
-
-    with open("/proc/thread-self/ns/net") as former, open(f"/run/netns/{namespace}") as wanted:
-        enter(wanted.fileno())
-        try:
-            yield
-        finally:
-            enter(former.fileno())
 
 
 def mount(disk: Path, root: Path) -> None:

@@ -1,10 +1,10 @@
 """Kubernetes' own API server: its objects, watches and lists in pages outlive two leaders of the store."""
-import http.client
 import json
 import secrets
 import ssl
 import subprocess
 
+from Harness.api import Connection
 from store import PATIENCE_SECONDS, Store, eventually, free_port
 
 port, token = free_port(), secrets.token_hex()
@@ -13,10 +13,7 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 
 def send(method, path, body=None):
     trust = ssl.create_default_context(cafile=f"{store.folder}/server.crt")
-    connection = http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=PATIENCE_SECONDS)
-    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
-    connection.request(method, path, body and json.dumps(body), headers)
-    return connection.getresponse()
+    return Connection("127.0.0.1", port, trust, PATIENCE_SECONDS, token).send(method, path, body)
 
 
 def create(name):
