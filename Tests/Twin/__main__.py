@@ -140,7 +140,7 @@ def _run(search: Tally, seed: int, planes: list[ControlPlane]) -> bool:
         search.run(seed)
     except (OSError, http.client.HTTPException, RuntimeError):
         for plane in planes:
-            plane.check()
+            plane.processes.check()
         raise
     finally:
         print("\n" + search.summary())

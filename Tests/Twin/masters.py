@@ -1,5 +1,6 @@
 """Tern's side of the twin: three masters, of which the last lags behind a relay and can leave and return."""
 import shutil
+import signal
 import subprocess
 import threading
 from pathlib import Path
@@ -52,9 +53,7 @@ class Tern(ControlPlane):
 
     def stop_laggard(self) -> None:
         self._lead()
-        process = self.processes.pop(_name(LAGGARD))
-        process.terminate()  # It saves its state, so it returns with all that it knew.
-        process.wait()
+        self.processes.stop(_name(LAGGARD), signal.SIGTERM)  # It saves its state, so it returns with all that it knew.
         self.client.forget(LAGGARD)
 
     def start_laggard(self) -> None:
@@ -77,11 +76,12 @@ class Tern(ControlPlane):
     def _spawn(self, master: int) -> None:
         name, address = _name(master), self.addresses[master]
         peers = ",".join(f"{_name(index)}=https://{each}:{PEER_PORT}" for index, each in enumerate(self.addresses))
-        self.spawn(
+        self.processes.start(
+            name,
             self.program, "master", f"--name={name}", f"--data-dir={self.folder / name}", f"--initial-cluster={peers}",
             f"--bind-address={HIDDEN_ADDRESS if master == LAGGARD else address}", f"--advertise-address={address}",
             "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
-            "--default-unreachable-toleration-seconds=300", *self.options, name=name)
+            "--default-unreachable-toleration-seconds=300", *self.options)
 
     def _kubeconfig(self) -> str:
         return subprocess.run(

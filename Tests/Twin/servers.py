@@ -1,13 +1,14 @@
 """Starts and ends the control planes. Each has a folder and an address of loopback, and knows the user `twin`."""
-import subprocess
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
 import references
 from client import GO_SETTINGS, Client
+from Harness import upstream
 from Harness.api import Connection, Credentials
-from Harness.waiting import UNANSWERED, Overdue, Patience
+from Harness.processes import Processes
+from Harness.waiting import UNANSWERED, Patience
 
 USER = "twin"
 START_SECONDS_MAX = 180
@@ -38,7 +39,7 @@ class ControlPlane:
     def __init__(self, reference: Path, folder: Path, address: str) -> None:
         self.reference, self.folder, self.address = reference, folder, address
         self.addresses = [address]
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes = Processes(folder, GO_SETTINGS)
         folder.mkdir()
 
     def launch(self) -> Credentials:
@@ -68,59 +69,35 @@ class ControlPlane:
         account = "/api/v1/namespaces/default/serviceaccounts/default"
         self.wait("the controllers run", lambda: self.client.send("GET", account).code == 200)
 
-    def spawn(self, program: Path, *options: str, name: str = "") -> None:
-        name = name or program.name
-        with open(self.folder / f"{name}.log", "ab") as log:
-            self.processes[name] = subprocess.Popen(
-                [program, *options], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, env=GO_SETTINGS)
-
-    def check(self) -> None:
-        """Raises, with the end of its log, if a process has exited."""
-        for name, process in self.processes.items():
-            if process.poll() is not None:
-                raise RuntimeError(f"{name} exited with {process.returncode}:\n{self._log_end(name)}")
-
-    def _log_end(self, name: str) -> str:
-        return (self.folder / f"{name}.log").read_text(errors="replace")[-3000:]
+    def spawn(self, program: Path, *options: str) -> None:
+        self.processes.start(program.name, program, *options)
 
     def wait(self, condition: str, holds: Callable[[], bool], pause: float = 0.05) -> None:
-        try:
-            Patience(START_SECONDS_MAX, pause, UNANSWERED).wait(condition, lambda: self.check() or holds())
-        except Overdue as error:
-            raise Overdue(f"{self.name}: {error}\n{self._log_end(list(self.processes)[-1])}") from None
+        self.processes.wait(Patience(START_SECONDS_MAX, pause, UNANSWERED), f"{condition} ({self.name})", holds)
 
     def end(self) -> None:
-        for process in self.processes.values():
-            process.kill()  # Its data is removed anyway.
-            process.wait()
+        self.processes.end()
 
 
 class Kubernetes(ControlPlane):
     """kube-apiserver on one member of etcd, and on demand the controller manager and the scheduler."""
     name = "Kubernetes"
-    authority_key = "key.pem"
+    authority_key = upstream.KEY
     has_caches = True
 
     def launch(self) -> Credentials:
-        # One certificate is the authority, the server's and the client's.
-        subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={USER}/O=system:masters",
-             "-addext", f"subjectAltName=IP:{self.address}", "-keyout", "key.pem", "-out", "certificate.pem"],
-            cwd=self.folder, check=True, capture_output=True)
-        store, peer = f"http://{self.address}:2379", f"http://{self.address}:2380"
-        self.spawn(
-            self.reference / "etcd", "--data-dir=data", "--unsafe-no-fsync", f"--listen-client-urls={store}",
-            f"--advertise-client-urls={store}", f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-            f"--initial-cluster=default={peer}")
+        upstream.make_certificate(self.folder, f"/CN={USER}/O=system:masters", [self.address])
+        store, peers = f"http://{self.address}:2379", {"default": f"http://{self.address}:2380"}
+        self.spawn(self.reference / "etcd", "--data-dir=data", "--unsafe-no-fsync",
+                   *upstream.member_flags("default", store, peers))
         # kube-apiserver asks once, at its start, what this version of etcd can do.
         self.wait("etcd is healthy", self._is_store_healthy)
         is_older = references.is_older(self.reference / "kube-apiserver")
         self.spawn(
             self.reference / "kube-apiserver", f"--bind-address={self.address}", f"--advertise-address={self.address}",
-            "--endpoint-reconciler-type=none", f"--etcd-servers={store}", "--tls-cert-file=certificate.pem",
-            "--tls-private-key-file=key.pem", "--client-ca-file=certificate.pem", "--authorization-mode=Node,RBAC",
+            "--endpoint-reconciler-type=none", f"--etcd-servers={store}", *upstream.KEY_FLAGS,
+            "--client-ca-file=certificate.pem", "--authorization-mode=Node,RBAC",
             "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
-            "--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem",
             "--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged",
             "--enable-admission-plugins=NodeRestriction",
             "--runtime-config=certificates.k8s.io/v1beta1=true" + ",certificates.k8s.io/v1alpha1=true" * is_older,

@@ -4,12 +4,12 @@ They run on the host m3, which has no worker, under a second address. So they en
 """
 import subprocess
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 
 from growth import connect
 from Harness.api import kubeconfig
-from Harness.waiting import Overdue, Patience
+from Harness.processes import Processes
+from Harness.waiting import Patience
 from tree import get, text
 
 NODE, HOST, ADDRESS = "stock", "m3", "10.89.0.30"
@@ -40,7 +40,7 @@ class Cluster:
 
     def __init__(self, program: Path, reference: Path) -> None:
         self.program, self.reference, self.folder = program, reference, Path.cwd()
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes = Processes(self.folder)
         # Without this folder, `tern` would act on the cluster that KUBECONFIG names.
         (self.folder / ".tern").mkdir()
 
@@ -110,19 +110,10 @@ class Cluster:
         return get(self.client.send("GET", f"/api/v1/nodes/{NODE}").body, *path)
 
     def _spawn(self, name: str, *words: str) -> None:
-        with Path(f"{name}.log").open("wb") as log:
-            self.processes[name] = subprocess.Popen([self.program, "host", HOST, "--", *words], stdout=log, stderr=log)
+        self.processes.start(name, self.program, "host", HOST, "--", *words)
 
     def wait(self, condition: str, holds: Callable[[], object]) -> None:
-        def has_ended() -> bool:
-            return any(each.poll() is not None for each in self.processes.values())
-
-        with suppress(Overdue):
-            Patience(START_SECONDS_MAX).wait(condition, lambda: has_ended() or holds())
-            if not has_ended():
-                return
-        logs = "".join(f"\n{name}: {Path(f'{name}.log').read_text()[-2000:]}" for name in self.processes)
-        raise RuntimeError(f"waited in vain until {condition}{logs}")
+        self.processes.wait(Patience(START_SECONDS_MAX), condition, holds)
 
     def end(self) -> None:
         self.tern("down")

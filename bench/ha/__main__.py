@@ -17,6 +17,7 @@ from pathlib import Path
 import hardships
 import report
 from clients import Client, Wait
+from Harness.processes import cpu_seconds, status
 from planes import ADDRESSES, Fault, Kubernetes, Plane, wait
 from report import Endurance, Row
 
@@ -149,15 +150,11 @@ def idle(plane: Plane) -> str:
             "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}} for each in range(100)])
     scale(plane, 200)
     time.sleep(2 * IDLE_SECONDS)
-    folders = [Path(f"/proc/{process}") for host in ADDRESSES for process in plane.processes(host)]
-
-    def ticks() -> int:
-        return sum(int(part) for each in folders for part in (each / "stat").read_text().split(")")[-1].split()[11:13])
-
-    before = ticks()
+    processes = [process for host in ADDRESSES for process in plane.processes(host)]
+    before = sum(map(cpu_seconds, processes))
     time.sleep(IDLE_SECONDS)
-    share = (ticks() - before) / os.sysconf("SC_CLK_TCK") / IDLE_SECONDS
-    memory = sum(int((each / "status").read_text().split("RssAnon:")[1].split()[0]) for each in folders) >> 10
+    share = (sum(map(cpu_seconds, processes)) - before) / IDLE_SECONDS
+    memory = sum(status(each)["RssAnon"] for each in processes) >> 10
     return f"{plane.name}, idle with 100 CRDs and 200 pods: {1000 * share:.0f} ms of CPU a second, {memory} MiB"
 
 

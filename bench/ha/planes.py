@@ -10,6 +10,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from Harness.processes import Processes
+from Harness.upstream import KEY_FLAGS, TOKEN_FLAG, make_administrator, make_certificate, member_flags
 from Harness.waiting import Patience
 
 ADDRESSES: dict[str, str] = {"m1": "10.89.0.11", "m2": "10.89.0.12", "m3": "10.89.0.13"}
@@ -112,7 +114,7 @@ class Kubernetes(Plane):
     def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
         super().__init__(folder, tern, upstream)
         self.config = "config"
-        self.running: dict[tuple[str, str], subprocess.Popen[bytes]] = {}
+        self.running = Processes(folder, {"PATH": f"{upstream}:{os.environ['PATH']}"})
 
     def balanced(self) -> list[str]:
         return [*self.inside("sw"), *super().balanced()]
@@ -121,29 +123,19 @@ class Kubernetes(Plane):
         return self.folder / f"{host}-etcd.log"
 
     def keep_running(self, host: str, program: str, *flags: str) -> None:
-        if (host, program) in self.running and self.running[host, program].poll() is None:
+        name = f"{host}-{program}"
+        if name in self.running and self.running[name].poll() is None:
             return
         # A leader's name in its Lease begins with the machine's.
         named = ["unshare", "--uts", "sh", "-c", 'hostname "$0"; exec "$@"', host]
-        with open(self.folder / f"{host}-{program}.log", "ab") as log:
-            self.running[host, program] = subprocess.Popen(
-                [*self.inside(host), *named, program, *flags], cwd=self.folder, stdout=log, stderr=log,
-                env={"PATH": f"{self.upstream}:{os.environ['PATH']}"})
+        self.running.start(name, *self.inside(host), *named, program, *flags)
 
     def start(self) -> None:
         super().start()
         for host in ADDRESSES:
             self.send(self.processes(host), signal.SIGKILL)
-        names = ",".join(f"IP:{address}" for address in ["127.0.0.1", *ADDRESSES.values()])
-        self.run(
-            "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-addext",
-            f"subjectAltName={names}", "-keyout", "key.pem", "-out", "ca.pem")
-        (self.folder / "tokens.csv").write_text("bench,admin,admin,system:masters\n")
-        server = {"server": "https://127.0.0.1:6443", "certificate-authority": "ca.pem"}
-        (self.folder / "config").write_text(json.dumps({
-            "current-context": "a", "clusters": [{"name": "a", "cluster": server}],
-            "users": [{"name": "a", "user": {"token": "bench"}}],
-            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}]}))
+        make_certificate(self.folder, "/CN=bench", ["127.0.0.1", *ADDRESSES.values()])
+        make_administrator(self.folder, "https://127.0.0.1:6443", "bench")
         (self.folder / "haproxy.cfg").write_text(
             "global\n maxconn 1000\nlisten api\n bind 127.0.0.1:6443\n mode tcp\n balance roundrobin\n"
             " option redispatch 1\n timeout connect 5s\n option httpchk GET /readyz\n"
@@ -151,16 +143,11 @@ class Kubernetes(Plane):
         self.keep_running("sw", "haproxy", "-db", "-f", "haproxy.cfg")
 
     def revive(self, host: str) -> None:
-        client, peer = f"http://{ADDRESSES[host]}:2379", f"http://{ADDRESSES[host]}:2380"
-        members = ",".join(f"{name}=http://{address}:2380" for name, address in ADDRESSES.items())
+        client, peers = f"http://{ADDRESSES[host]}:2379", {name: f"http://{ip}:2380" for name, ip in ADDRESSES.items()}
+        self.keep_running(host, "etcd", *member_flags(host, client, peers))
         self.keep_running(
-            host, "etcd", f"--name={host}", f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}")
-        self.keep_running(
-            host, "kube-apiserver", f"--advertise-address={ADDRESSES[host]}", f"--etcd-servers={client}",
-            "--tls-cert-file=ca.pem", "--tls-private-key-file=key.pem", "--token-auth-file=tokens.csv",
-            "--authorization-mode=Node,RBAC", "--service-account-issuer=https://bench",
-            "--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem",
+            host, "kube-apiserver", f"--advertise-address={ADDRESSES[host]}", f"--etcd-servers={client}", *KEY_FLAGS,
+            TOKEN_FLAG, "--authorization-mode=Node,RBAC", "--service-account-issuer=https://bench",
             "--service-cluster-ip-range=10.96.0.0/16")
         for program in ["kube-controller-manager", "kube-scheduler"]:
             self.keep_running(host, program, "--kubeconfig=config", "--secure-port=0")
@@ -191,7 +178,5 @@ class Kubernetes(Plane):
         return host
 
     def end(self) -> None:
-        for process in self.running.values():
-            process.kill()
-            process.wait()
+        self.running.end()
         super().end()

@@ -9,9 +9,11 @@ import os
 import random
 import signal
 import socket
-import subprocess
 import sys
+from pathlib import Path
 
+from Harness import upstream
+from Harness.processes import Processes
 from Harness.waiting import UNANSWERED, Patience
 
 PATIENCE_SECONDS = 90
@@ -52,7 +54,8 @@ class Store:
         self.ports = {name: free_port() for name in "abc"}
         self.peers = {name: f"http://127.0.0.1:{free_port()}" for name in self.ports}
         self.urls = [f"http://127.0.0.1:{port}" for port in self.ports.values()]
-        self.processes = {}
+        environment = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
+        self.processes = Processes(Path(self.folder), environment)
 
     def __enter__(self):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
@@ -66,18 +69,9 @@ class Store:
         return self
 
     def __exit__(self, failure, *_):
-        for name, process in self.processes.items():
-            process.kill()
-            process.wait()
-            if failure:
-                with open(f"{self.folder}/{name}.log", errors="replace") as log:
-                    print(f"--- {name}\n" + "".join(log.readlines()[-20:]))
-
-    def start(self, name, command, **options):
-        environment = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
-        with open(f"{self.folder}/{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(
-                command, cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
+        self.processes.end()
+        if failure:
+            print(self.processes.logs())
 
     def call(self, path, **body):
         """A call that may be repeated."""
@@ -89,8 +83,7 @@ class Store:
     def kill_leader(self):
         """Kills the leader, waits until the others serve without it, and starts it again."""
         leader = eventually("a member leads", self._leader)
-        self.processes[leader].kill()
-        self.processes[leader].wait()
+        self.processes.stop(leader)
         self._wait_until_whole(but=leader)
         self._start_member(leader)
         self._wait_until_whole()
@@ -108,9 +101,5 @@ class Store:
                 eventually(f"member {name} serves", lambda: ask(port, "/health")[0] == 200)
 
     def _start_member(self, name):
-        client, peer = f"http://127.0.0.1:{self.ports[name]}", self.peers[name]
-        self.start(name, [
-            self.program, "kv", "--name", name, "--data-dir", name,
-            "--listen-client-urls", client, "--advertise-client-urls", client,
-            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-            "--initial-cluster", ",".join(f"{member}={url}" for member, url in self.peers.items())])
+        flags = upstream.member_flags(name, f"http://127.0.0.1:{self.ports[name]}", self.peers)
+        self.processes.start(name, self.program, "kv", f"--data-dir={name}", *flags)

@@ -4,7 +4,6 @@ import json
 import dns.exception
 import dns.message
 import dns.query
-
 from store import Store, encoded, eventually, free_port
 
 port = free_port()
@@ -23,7 +22,7 @@ def addresses():
 with Store() as store:
     with open(f"{store.folder}/Corefile", "w") as file:
         file.write(f"example.test:{port} {{\n bind 127.0.0.1\n errors\n etcd {{\n  endpoint {' '.join(store.urls)}\n }}\n}}\n")
-    store.start("coredns", ["coredns"])
+    store.processes.start("coredns", "coredns")
     lease = store.call("lease/grant", TTL=600)["ID"]
     wanted = []
     for number in range(3):

@@ -2,8 +2,9 @@
 import json
 import secrets
 import ssl
-import subprocess
+from pathlib import Path
 
+from Harness import upstream
 from Harness.api import Connection
 from store import PATIENCE_SECONDS, Store, eventually, free_port
 
@@ -12,7 +13,7 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 
 
 def send(method, path, body=None):
-    trust = ssl.create_default_context(cafile=f"{store.folder}/server.crt")
+    trust = ssl.create_default_context(cafile=f"{store.folder}/{upstream.CERTIFICATE}")
     return Connection("127.0.0.1", port, trust, PATIENCE_SECONDS, token).send(method, path, body)
 
 
@@ -22,17 +23,13 @@ def create(name):
 
 
 def start_server():
-    subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test", "-keyout", "server.key",
-         "-addext", "subjectAltName=IP:127.0.0.1", "-out", "server.crt"], cwd=store.folder, check=True, capture_output=True)
-    with open(f"{store.folder}/tokens", "w") as file:
-        file.write(f"{token},admin,admin,system:masters\n")
-    store.start("kube-apiserver", [
-        "kube-apiserver", f"--etcd-servers={','.join(store.urls)}", "--bind-address=127.0.0.1", f"--secure-port={port}",
-        "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
-        "--tls-cert-file=server.crt", "--tls-private-key-file=server.key", "--token-auth-file=tokens",
-        "--service-account-issuer=test", "--service-account-key-file=server.key",
-        "--service-account-signing-key-file=server.key"])
+    upstream.make_certificate(Path(store.folder), "/CN=test", ["127.0.0.1"])
+    upstream.make_administrator(Path(store.folder), f"https://127.0.0.1:{port}", token)
+    store.processes.start(
+        "kube-apiserver", "kube-apiserver", f"--etcd-servers={','.join(store.urls)}", "--bind-address=127.0.0.1",
+        f"--secure-port={port}", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
+        "--service-cluster-ip-range=10.0.0.0/24", "--service-account-issuer=test", upstream.TOKEN_FLAG,
+        *upstream.KEY_FLAGS)
     eventually("the server is ready", lambda: send("GET", "/readyz").status == 200)
 
 

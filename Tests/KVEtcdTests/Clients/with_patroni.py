@@ -31,7 +31,7 @@ def start(store, name):
     with open(f"{store.folder}/{name}.yml", "w") as file:
         json.dump(settings, file)
     identity = {"user": user.pw_uid, "group": user.pw_gid} if user else {}
-    store.start(name, ["patroni", f"{name}.yml"], **identity)
+    store.processes.start(name, "patroni", f"{name}.yml", **identity)
 
 
 def stop(store, name):
