@@ -12,9 +12,7 @@ import base64
 import http.client
 import http.server
 import json
-import os
 import random
-import re
 import shutil
 import signal
 import ssl
@@ -24,12 +22,17 @@ import tempfile
 import threading
 import time
 import zlib
+from pathlib import Path
 
+from Harness.api import PORT, Connection
+from Harness.masters import Masters
+from Harness.network import isolate
+from Harness.processes import Processes, status
+from Harness.program import exit_on_signal, exit_with
 from Harness.waiting import Patience
 
 ADDRESSES = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]  # of this namespace's loopback device
 KILOBYTES = [8, 12, 16, 20, 25, 30, 35, 45, 55, 70, 90, 370]
-IDENTITY = ["ca.crt", "ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key", "store-ca.crt", "store-ca.key"]
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 SYLLABLES = "con trol ler re source sta tus of the is to a be for if not field value set name pod node list".split()
 WORDS = ["".join(random.Random(n).choices(SYLLABLES, k=1 + n % 4)) for n in range(1500)]
@@ -78,71 +81,33 @@ def definition(group, tree):
                 "versions": [version]}}
 
 
-class Masters:
+class Cluster(Masters):
     def __init__(self, program, folder, options=()):
-        self.program, self.folder, self.options = program, folder, options
-        self.processes, self.connections = [], []
+        super().__init__(Path(program), Processes(Path(folder)), ADDRESSES, options)
 
-    def launch(self, index):
-        cluster = ",".join(f"m{i + 1}=https://{a}:2380" for i, a in enumerate(ADDRESSES))
-        name, address = f"m{index + 1}", ADDRESSES[index]
-        with open(f"{self.folder}/{name}.log", "ab") as log:
-            return subprocess.Popen(
-                [self.program, "master", "--name", name, "--data-dir", f"{self.folder}/{name}", "--advertise-address",
-                 address, "--bind-address", address, "--initial-cluster", cluster, *self.options],
-                stdout=log, stderr=log)
-
-    def start(self):
-        program, folder = self.program, self.folder
-        for index in range(len(ADDRESSES)):
-            data = f"{folder}/m{index + 1}"
-            os.mkdir(data)
-            if index:
-                PATIENCE.wait("m1 has an identity", lambda: set(IDENTITY) <= set(os.listdir(f"{folder}/m1/pki")))
-                shutil.copytree(f"{folder}/m1/pki", f"{data}/pki")
-            self.processes.append(self.launch(index))
-        config = subprocess.run([program, "kubeconfig", "--pki-dir", f"{folder}/m1/pki"], check=True,
-                                capture_output=True, text=True).stdout
-        files = {}
-        for name in ("certificate-authority", "client-certificate", "client-key"):
-            files[name] = f"{folder}/{name}"
-            with open(files[name], "wb") as file:
-                file.write(base64.b64decode(re.search(name + r"-data: *\"?([^\s\"]+)", config)[1]))
-        context = ssl.create_default_context(cafile=files["certificate-authority"])
-        context.load_cert_chain(files["client-certificate"], files["client-key"])
-        self.connections = [http.client.HTTPSConnection(a, 6443, context=context, timeout=60) for a in ADDRESSES]
+    def begin(self):
+        self.tls = self.form(PATIENCE).tls()
+        self.connections = [Connection(address, PORT, self.tls, 60) for address in ADDRESSES]
         PATIENCE.wait("all are ready", lambda: all(self.call(i, "GET", "/readyz")[0] == 200 for i in range(3)))
         PATIENCE.wait("the namespace exists", lambda: self.call(0, "GET", "/api/v1/namespaces/default")[0] == 200)
 
     def call(self, master, method, path, body=None):
-        connection = self.connections[master]
-        try:
-            connection.request(method, path, json.dumps(body) if body else None, {"content-type": "application/json"})
-            answer = connection.getresponse()
-            return answer.status, answer.read()
-        except (OSError, http.client.HTTPException):
-            connection.close()
-            raise
+        return self.connections[master].call(method, path, body)
 
     def memory(self):
         """MiB of each master."""
-        return [int(re.search(r"VmRSS:\s+(\d+)", open(f"/proc/{p.pid}/status").read())[1]) // 1024
-                for p in self.processes]
+        return [status(self.processes[name].pid)["VmRSS"] // 1024 for name in self.addresses]
 
     def restart(self, index):
         """Seconds until the master serves again."""
-        self.processes[index].send_signal(signal.SIGTERM)
-        self.processes[index].wait()
+        self.processes.stop(f"m{index + 1}", signal.SIGTERM)
         start = time.perf_counter()
-        self.processes[index] = self.launch(index)
+        self.start(f"m{index + 1}")
         PATIENCE.wait("the master is ready", lambda: self.call(index, "GET", "/readyz")[0] == 200)
         return time.perf_counter() - start
 
     def end(self):
-        for process in self.processes:
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes:
-            process.wait()
+        self.processes.end(signal.SIGTERM)
 
 
 def shown(seconds):
@@ -164,21 +129,19 @@ def others(masters, count=600):
     return f"get {shown(gets)}; create {shown(creates)}"
 
 
-def timed(masters, method, path, body=None, wanted=(200, 201)):
+def timed(masters, method, path, body=None):
     start = time.perf_counter()
-    status, answer = masters.call(0, method, path, body)
-    if status not in wanted:
-        raise SystemExit(f"{method} {path}: {status} {answer[:300]}")
+    masters.connections[0].require(method, path, body)
     return time.perf_counter() - start
 
 
 def define(masters, body, number=0):
     """Creates a definition. Returns the time that this took, and the times until each master served the kind."""
     start = time.perf_counter()
-    status, answer = masters.call(number % 3, "POST", DEFINITIONS, body)
+    code, answer = masters.call(number % 3, "POST", DEFINITIONS, body)
     made = time.perf_counter()
-    if status != 201:
-        raise SystemExit(f"definition {number}: {status} {answer[:300]}")
+    if code != 201:
+        raise SystemExit(f"definition {number}: {code} {answer[:300]}")
     served = {}
     while len(served) < 3:
         for master in {0, 1, 2} - set(served):
@@ -319,18 +282,12 @@ def admission(masters, folder):
 
 
 def main(program, count):
-    if os.environ.get("TERN_BENCH_INSIDE") != "1":
-        os.environ["TERN_BENCH_INSIDE"] = "1"
-        own = ["unshare", "-n"] if os.geteuid() == 0 else ["unshare", "-rn"]
-        os.execvp("unshare", own + [sys.executable, os.path.abspath(__file__), os.path.abspath(program), str(count)])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for address in ADDRESSES:
-        subprocess.run(["ip", "addr", "add", f"{address}/32", "dev", "lo"], check=True)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    isolate(ADDRESSES)
+    exit_on_signal(1)
     folder = tempfile.mkdtemp(prefix="tern-bench-")
-    masters = Masters(program, folder)
+    masters = Cluster(program, folder)
     try:
-        masters.start()
+        masters.begin()
         measure(masters, count)
         compare(masters)
         rules(masters)
@@ -343,4 +300,4 @@ def main(program, count):
 if __name__ == "__main__":
     if len(sys.argv) not in (2, 3):
         raise SystemExit(__doc__)
-    main(sys.argv[1], int(sys.argv[2]) if len(sys.argv) == 3 else 500)
+    exit_with(lambda: main(sys.argv[1], int(sys.argv[2]) if len(sys.argv) == 3 else 500))

@@ -9,24 +9,25 @@ tenth of the size, then at the whole, so that a cost that grows faster than the 
 namespaces; leaves nothing behind.
 """
 import argparse
-import base64
 import concurrent.futures
 import http.client
 import json
 import os
 import shutil
-import signal
 import socket
 import ssl
-import subprocess
-import sys
 import tempfile
 import threading
 import time
-import urllib.request
+from pathlib import Path
 
 import definitions
 from definitions import ADDRESSES, PATIENCE
+from Harness import upstream
+from Harness.api import PORT, Connection
+from Harness.network import isolate
+from Harness.processes import Processes, cpu_seconds, status
+from Harness.program import exit_on_signal, exit_with
 
 PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 MISSING = """no {} in {!r}. Get the programs, outside this tree, and name their directory:
@@ -37,119 +38,58 @@ TIMEOUT = 900  # seconds that one measure may take
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class Tern:
+class Tern(definitions.Cluster):
     """Three masters."""
-    name = "Tern"
+    name, servers, token = "Tern", ADDRESSES, ""
 
-    def __init__(self, programs):
-        self.masters, self.program = None, programs
-
-    def start(self, folder):
+    def __init__(self, program, folder):
         # Nothing renews the nodes' Leases here.
-        self.masters = definitions.Masters(self.program, folder, ["--node-monitor-grace-period", "86400"])
-        self.masters.start()
-        self.servers, self.headers = ADDRESSES, {}
-        self.context = ssl.create_default_context(cafile=f"{folder}/certificate-authority")
-        self.context.load_cert_chain(f"{folder}/client-certificate", f"{folder}/client-key")
-
-    def processes(self):
-        return {f"m{i + 1}": process for i, process in enumerate(self.masters.processes)}
-
-    def end(self):
-        if self.masters:
-            self.masters.end()
+        super().__init__(program, folder, ["--node-monitor-grace-period", "86400"])
 
 
 class Upstream:
     """Three members of etcd, and one server of each kind. Their clients' rate limits are out of the way."""
-    name = "Kubernetes"
-    token = "bench"
+    name, servers, token = "Kubernetes", ADDRESSES[:1], "bench"
 
-    def __init__(self, programs):
-        self.programs, self.running = programs, {}
-        self.servers, self.headers = ADDRESSES[:1], {"authorization": f"Bearer {self.token}"}
+    def __init__(self, programs, folder):
+        self.programs, self.folder, self.processes = programs, Path(folder), Processes(Path(folder))
 
-    def spawn(self, name, program, *options):
-        with open(f"{self.folder}/{name}.log", "wb") as log:
-            self.running[name] = subprocess.Popen(
-                [program, *options], stdout=log, stderr=log, cwd=self.folder)
+    def spawn(self, program, *options):
+        self.processes.start(program, f"{self.programs}/{program}", *options)
 
-    def start(self, folder):
-        self.folder = folder
-        subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-addext",
-             f"subjectAltName=IP:{ADDRESSES[0]},IP:127.0.0.1", "-keyout", "key.pem", "-out", "ca.pem"],
-            cwd=folder, check=True, capture_output=True)
-        with open(f"{folder}/tokens.csv", "w") as file:
-            file.write(f"{self.token},admin,admin,system:masters\n")
-        with open(f"{folder}/config", "w") as file:
-            json.dump(self.config(), file)
+    def begin(self):
+        upstream.make_certificate(self.folder, "/CN=bench", [ADDRESSES[0], "127.0.0.1"])
+        upstream.make_administrator(self.folder, f"https://{ADDRESSES[0]}:{PORT}", self.token)
         self.start_store()
-        self.context = ssl.create_default_context(cafile=f"{folder}/ca.pem")
+        self.tls = ssl.create_default_context(cafile=self.folder / upstream.CERTIFICATE)
         self.spawn(
-            "kube-apiserver", f"{self.programs}/kube-apiserver", f"--bind-address={ADDRESSES[0]}",
-            "--tls-cert-file=ca.pem",
-            "--tls-private-key-file=key.pem", "--token-auth-file=tokens.csv", "--authorization-mode=Node,RBAC",
-            "--service-account-issuer=https://bench", "--service-account-key-file=key.pem",
-            "--service-account-signing-key-file=key.pem", "--service-cluster-ip-range=10.96.0.0/16",
+            "kube-apiserver", f"--bind-address={ADDRESSES[0]}", *upstream.KEY_FLAGS, upstream.TOKEN_FLAG,
+            "--authorization-mode=Node,RBAC", "--service-account-issuer=https://bench",
+            "--service-cluster-ip-range=10.96.0.0/16",
             "--etcd-servers=" + ",".join(f"http://{address}:2379" for address in ADDRESSES))
-        connection = Connection(self, 0)
+        connection = connect(self, 0)
         PATIENCE.wait("the server is ready", lambda: connection.call("GET", "/readyz")[0] == 200)
         fast = ["--kubeconfig=config", "--kube-api-qps=5000", "--kube-api-burst=5000", "--secure-port=0"]
-        self.spawn("kube-scheduler", f"{self.programs}/kube-scheduler", *fast)
+        self.spawn("kube-scheduler", *fast)
         self.spawn(
-            "kube-controller-manager", f"{self.programs}/kube-controller-manager", *fast,
-            "--node-monitor-grace-period=24h",
-            "--service-account-private-key-file=key.pem", "--root-ca-file=ca.pem")
+            "kube-controller-manager", *fast, "--node-monitor-grace-period=24h",
+            f"--service-account-private-key-file={upstream.KEY}", f"--root-ca-file={upstream.CERTIFICATE}")
 
     def start_store(self):
-        cluster = ",".join(f"e{i}=http://{address}:2380" for i, address in enumerate(ADDRESSES))
+        peers = {f"e{i}": f"http://{address}:2380" for i, address in enumerate(ADDRESSES)}
         for i, address in enumerate(ADDRESSES):
-            client, peer = f"http://{address}:2379", f"http://{address}:2380"
-            self.spawn(
-                f"etcd{i}", "etcd", f"--name=e{i}", f"--data-dir=e{i}", f"--listen-client-urls={client}",
-                f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-                f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={cluster}")
+            flags = upstream.member_flags(f"e{i}", f"http://{address}:2379", peers)
+            self.processes.start(f"etcd{i}", "etcd", f"--data-dir=e{i}", *flags)
         # kube-apiserver asks once, at its start, what this version of etcd can do.
-        PATIENCE.wait("etcd is healthy", lambda: urllib.request.urlopen(f"http://{ADDRESSES[0]}:2379/health", timeout=5))
-
-    def config(self):
-        with open(f"{self.folder}/ca.pem", "rb") as file:
-            authority = base64.b64encode(file.read()).decode()
-        server = {"server": f"https://{ADDRESSES[0]}:6443", "certificate-authority-data": authority}
-        return {"apiVersion": "v1", "kind": "Config", "current-context": "x",
-                "clusters": [{"name": "x", "cluster": server}],
-                "users": [{"name": "x", "user": {"token": self.token}}],
-                "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}]}
-
-    def processes(self):
-        return self.running
+        store = Connection(ADDRESSES[0], 2379, None, 5)
+        PATIENCE.wait("etcd is healthy", lambda: store.call("GET", "/health")[0] == 200)
 
     def end(self):
-        for process in self.running.values():
-            process.kill()  # Its data is removed anyway.
-            process.wait()
+        self.processes.end()
 
 
-class Connection:
-    """One connection to one server."""
-
-    def __init__(self, system, number, timeout=60):
-        self.headers = {"content-type": "application/json", **system.headers}
-        self.http = http.client.HTTPSConnection(
-            system.servers[number % len(system.servers)], 6443, context=system.context, timeout=timeout)
-
-    def send(self, method, path, body=None, **headers):
-        self.http.request(method, path, json.dumps(body) if body else None, {**self.headers, **headers})
-        return self.http.getresponse()
-
-    def call(self, method, path, body=None, **headers):
-        try:
-            answer = self.send(method, path, body, **headers)
-            return answer.status, answer.read()
-        except (OSError, http.client.HTTPException):
-            self.http.close()
-            raise
+def connect(system, number, seconds=60):
+    return Connection(system.servers[number % len(system.servers)], PORT, system.tls, seconds, system.token)
 
 
 class Clients:
@@ -163,11 +103,8 @@ class Clients:
         if not hasattr(self.own, "connection"):
             with self.lock:
                 self.count += 1
-            self.own.connection = Connection(self.system, self.count)
-        status, answer = self.own.connection.call(method, path, body, **headers)
-        if status not in (200, 201):
-            raise SystemExit(f"{method} {path}: {status} {answer[:300]}")
-        return answer
+            self.own.connection = connect(self.system, self.count)
+        return self.own.connection.require(method, path, body, **headers)
 
     def create(self, path, objects):
         return [self.pool.submit(self.call, "POST", path, each) for each in objects]
@@ -184,11 +121,8 @@ class Placed:
         threading.Thread(target=self.follow, daemon=True).start()
 
     def watch(self):
-        self.connection = Connection(self.system, 0, TIMEOUT)
-        stream = self.connection.send("GET", self.path)
-        if stream.status != 200:
-            raise SystemExit(f"watch: {stream.status} {stream.read(300)}")
-        return stream
+        self.connection = connect(self.system, 0, TIMEOUT)
+        return self.connection.stream(self.path)
 
     def follow(self):
         try:
@@ -222,8 +156,8 @@ class Placed:
                 raise SystemExit(f"only {len(self.names)} of {count} pods have a node after {TIMEOUT} s")
 
     def listed(self):
-        status, answer = Connection(self.system, 0).call("GET", self.path.replace("watch=1&", ""))
-        return [each["metadata"]["name"] for each in json.loads(answer)["items"]] if status == 200 else []
+        code, answer = connect(self.system, 0).call("GET", self.path.replace("watch=1&", ""))
+        return [each["metadata"]["name"] for each in json.loads(answer)["items"]] if code == 200 else []
 
     def end(self):
         self.is_over = True
@@ -238,11 +172,7 @@ class Meter:
         self.last = self.read()
 
     def read(self):
-        busy = {}
-        for name, process in self.system.processes().items():
-            with open(f"/proc/{process.pid}/stat") as file:
-                fields = file.read().rsplit(")", 1)[1].split()
-            busy[name] = (int(fields[11]) + int(fields[12])) / TICKS
+        busy = {name: cpu_seconds(process.pid) for name, process in self.system.processes.items()}
         with open("/proc/stat") as file:
             fields = [int(field) for field in file.readline().split()[1:9]]
         idle, own = fields[3] + fields[4], os.times()
@@ -258,11 +188,7 @@ class Meter:
 
     def memory(self):
         """MiB of all servers."""
-        total = 0
-        for process in self.system.processes().values():
-            with open(f"/proc/{process.pid}/status") as file:
-                total += next(int(line.split()[1]) for line in file if line.startswith("VmRSS:"))
-        return total // 1024
+        return sum(status(process.pid)["VmRSS"] for process in self.system.processes.values()) // 1024
 
 
 def pod(label, **spec):
@@ -322,12 +248,12 @@ def measures(system, clients, sizes):
     yield "pods of a rollout", "round%3D2", sizes.replicas, rollout
 
 
-def run(system, sizes):
+def run(kind, programs, sizes):
     """Rows: what, how many, seconds, processor seconds."""
     folder = tempfile.mkdtemp(prefix="tern-bench-")
-    rows = []
+    system, rows = kind(programs, folder), []
     try:
-        system.start(folder)
+        system.begin()
         clients, meter = Clients(system), Meter(system)
         add_nodes(clients, sizes.nodes)
         seconds, servers, others = meter.lap()
@@ -386,22 +312,16 @@ def main():
         for program in PROGRAMS:
             if not os.access(f"{sizes.upstream}/{program}", os.X_OK):
                 raise SystemExit(MISSING.format(program, sizes.upstream))
-    if os.environ.get("TERN_BENCH_INSIDE") != "1":
-        os.environ["TERN_BENCH_INSIDE"] = "1"
-        own = ["unshare", "-n"] if os.geteuid() == 0 else ["unshare", "-rn"]
-        os.execvp("unshare", own + [sys.executable, os.path.abspath(sys.argv[0]), *sys.argv[1:]])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for address in ADDRESSES:
-        subprocess.run(["ip", "addr", "add", f"{address}/32", "dev", "lo"], check=True)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    isolate(ADDRESSES)
+    exit_on_signal(1)
     results = []
     for part in (1,) if sizes.whole else (10, 1):
         own = argparse.Namespace(**{name: max(1, getattr(sizes, name) // part)
                                     for name in ("nodes", "pods", "jobs", "replicas")})
         places = {Tern: sizes.tern, Upstream: os.path.abspath(sizes.upstream)}
-        results.append([run(kind(places[kind]), own) for kind in kinds])
+        results.append([run(kind, places[kind], own) for kind in kinds])
     table(kinds, results)
 
 
 if __name__ == "__main__":
-    main()
+    exit_with(main)

@@ -1,15 +1,15 @@
 """Tern's side of the twin: three masters, of which the last lags behind a relay and can leave and return."""
-import shutil
 import signal
-import subprocess
 import threading
 from pathlib import Path
 
 from Harness.api import PORT, Credentials
+from Harness.commands import run
+from Harness.masters import PEER_PORT, STORE_PORT, Masters
+from Harness.waiting import Patience
 from relay import Relay
-from servers import CONTROLLER_OPTIONS, LAGGARD, USER, ControlPlane
+from servers import CONTROLLER_OPTIONS, LAGGARD, START_SECONDS_MAX, USER, ControlPlane
 
-PEER_PORT, STORE_PORT = 2380, 2379
 ADDRESSES = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
 # The lagging master listens here, and relays listen on its address.
 HIDDEN_ADDRESS = "127.0.0.23"
@@ -18,6 +18,8 @@ LAG_SECONDS = 0.03
 DEAF_SECONDS = 0.5
 # A busy machine must not cause an election, in which a write may end without an answer.
 TIMING = ["--heartbeat-interval=500", "--election-timeout=5000"]
+OPTIONS = ["--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
+           "--default-unreachable-toleration-seconds=300"]
 
 
 class Tern(ControlPlane):
@@ -27,21 +29,17 @@ class Tern(ControlPlane):
 
     def __init__(self, program: Path, reference: Path, folder: Path, count: int) -> None:
         super().__init__(reference, folder, ADDRESSES[0])
-        self.program, self.addresses = program, ADDRESSES[:count]
+        self.addresses = ADDRESSES[:count]
         self.relays = {port: Relay((ADDRESSES[LAGGARD], port), (HIDDEN_ADDRESS, port))
                        for port in (PEER_PORT, STORE_PORT, PORT)}
         # A released program, on which the twin must find that release's faults, lacks some of the options.
-        known = subprocess.run([program, "master", "--help"], capture_output=True, text=True, check=True).stdout
-        self.options = [option for option in CONTROLLER_OPTIONS if option.partition("=")[0] in known]
-        self.options += TIMING if count > 1 else []
+        known = run(program, "master", "--help")
+        options = OPTIONS + [option for option in CONTROLLER_OPTIONS if option.partition("=")[0] in known]
+        self.masters = Masters(program, self.processes, self.addresses, options + (TIMING if count > 1 else []))
+        self.masters.listening[_name(LAGGARD)] = HIDDEN_ADDRESS
 
     def launch(self) -> Credentials:
-        self._spawn(0)
-        self.wait("it has an identity", lambda: (self.folder / "m1/pki/sa.key").exists() and self._kubeconfig() != "")
-        for master in range(1, len(self.addresses)):
-            shutil.copytree(self.folder / "m1/pki", self.folder / _name(master) / "pki")
-            self._spawn(master)
-        return Credentials.extract(self._kubeconfig(), self.folder)
+        return self.masters.form(Patience(START_SECONDS_MAX, 0.05), f"--user={USER}", "--group=system:masters")
 
     def start(self) -> None:
         super().start()
@@ -59,7 +57,7 @@ class Tern(ControlPlane):
     def start_laggard(self) -> None:
         is_open = self.relays[PEER_PORT].is_open
         is_open.clear()
-        self._spawn(LAGGARD)
+        self.masters.start(_name(LAGGARD))
         self.wait("the returned master serves", lambda: self.client.send("GET", "/version", master=LAGGARD).code == 200)
         threading.Timer(DEAF_SECONDS, is_open.set).start()
 
@@ -72,21 +70,6 @@ class Tern(ControlPlane):
             return False
 
         self.wait("the first master leads", leads)
-
-    def _spawn(self, master: int) -> None:
-        name, address = _name(master), self.addresses[master]
-        peers = ",".join(f"{_name(index)}=https://{each}:{PEER_PORT}" for index, each in enumerate(self.addresses))
-        self.processes.start(
-            name,
-            self.program, "master", f"--name={name}", f"--data-dir={self.folder / name}", f"--initial-cluster={peers}",
-            f"--bind-address={HIDDEN_ADDRESS if master == LAGGARD else address}", f"--advertise-address={address}",
-            "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
-            "--default-unreachable-toleration-seconds=300", *self.options)
-
-    def _kubeconfig(self) -> str:
-        return subprocess.run(
-            [self.program, "kubeconfig", f"--pki-dir={self.folder}/m1/pki", f"--server=https://{self.address}:{PORT}",
-             f"--user={USER}", "--group=system:masters"], capture_output=True, text=True).stdout
 
 
 def _name(master: int) -> str:
