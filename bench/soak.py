@@ -7,23 +7,26 @@ that a single swing does not count.
 """
 import argparse
 import contextlib
-import hashlib
 import http.client
 import itertools
 import json
 import os
 import re
 import select
-import signal
-import ssl
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+
+from Harness import Failure
+from Harness.api import Connection
+from Harness.devcluster import DevCluster, new_folder
+from Harness.processes import status
+from Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
+from Harness.waiting import UNANSWERED
 
 Object = dict[str, Any]
 # By host and measure.
@@ -49,33 +52,17 @@ ALLOWANCES: dict[str, tuple[int, int]] = {
 HISTORY_ALLOWANCES: dict[tuple[str, str], int] = {("pods", "memory kB"): 100_000}
 
 
-class CommandError(Exception):
-    """A command has failed, or the cluster is not whole."""
-
-
-class Cluster:
-    def __init__(self, folder: Path, program: str) -> None:
-        self.folder, self.program = folder, program
+class Cluster(DevCluster):
+    def __init__(self, program: Path) -> None:
+        super().__init__(program, new_folder("tern-soak-"), COMMAND_SECONDS_MAX)
         self.numbers: Iterator[int] = itertools.count()
-        self.environment: dict[str, str] = {**os.environ, "KUBECONFIG": str(folder / ".tern/kubeconfig")}
 
-    def run(self, *command: str, text: str = "") -> str:
-        done = subprocess.run(
-            command, cwd=self.folder, env=self.environment, input=text, capture_output=True, text=True, check=False,
-            timeout=COMMAND_SECONDS_MAX)
-        if done.returncode:
-            raise CommandError(f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
-        return done.stdout
-
-    def up(self) -> None:
-        self.run(self.program, "up", "--timeout", "5m")
+    def start(self) -> None:
+        self.up("--timeout", "5m")
         self.environment["PATH"] = self.run("sh", "-c", '. .tern/env; printf %s "$PATH"')
 
-    def kubectl(self, *arguments: str, objects: list[Object] | None = None) -> str:
-        if objects is None:
-            return self.run("kubectl", *arguments)
-        items = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        return self.run("kubectl", *arguments, "-f", "-", text=items)
+    def handle(self, *arguments: str, objects: list[Object]) -> None:
+        self.kubectl(*arguments, "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
     @contextlib.contextmanager
     def stream(self, *arguments: str) -> Iterator[str]:
@@ -86,83 +73,67 @@ class Cluster:
                 output = child.stdout
                 line = output.readline() if output and select.select([output], [], [], COMMAND_SECONDS_MAX)[0] else ""
                 if not line:
-                    raise CommandError(f"kubectl {' '.join(arguments)} gives no output")
+                    raise Failure(f"kubectl {' '.join(arguments)} gives no output")
                 yield line
             finally:
                 child.kill()
 
-    @contextlib.contextmanager
-    def request(self, path: str, body: Object | None = None) -> Iterator[http.client.HTTPResponse]:
-        """Gives a response on a connection of its own, and breaks that off afterwards. It costs less than kubectl."""
-        state = self.folder / ".tern"
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.load_verify_locations(state / "pki/ca.crt")
-        tls.load_cert_chain(state / "pki/admin.crt", state / "pki/admin.key")
-        port = int((state / "port").read_text())
-        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, timeout=120, context=tls)) as connection:
-            text = json.dumps(body) if body else None
-            connection.request("POST" if body else "GET", path, text, {"Content-Type": "application/json"})
-            response = connection.getresponse()
-            if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
-                raise CommandError(f"{path}: status {response.status}: {response.read(2000)!r}")
-            yield response
+    def connection(self) -> contextlib.closing[Connection]:
+        """A new one, which is broken off afterwards."""
+        return contextlib.closing(Connection("127.0.0.1", self.port(), self.credentials.tls(), 120))
 
     def read(self, path: str, body: Object | None = None) -> str:
-        with self.request(path, body) as response:
-            return response.read().decode()
+        with self.connection() as connection:
+            return connection.require("POST" if body else "GET", path, body).decode()
+
+    def read_line(self, path: str) -> None:
+        with self.connection() as connection:
+            connection.stream(path).readline()
 
     def names(self, count: int) -> list[str]:
         return [f"soak{next(self.numbers)}" for _ in range(count)]
 
     def come_and_go(self, objects: list[Object], condition: str = "") -> None:
-        self.kubectl("create", "--validate=false", objects=objects)
+        self.handle("create", "--validate=false", objects=objects)
         if condition:
-            self.kubectl("wait", f"--for=condition={condition}", "--timeout=5m", objects=objects[:1])
-        self.kubectl("delete", "--cascade=foreground", "--timeout=5m", objects=objects)
+            self.handle("wait", f"--for=condition={condition}", "--timeout=5m", objects=objects[:1])
+        self.handle("delete", "--cascade=foreground", "--timeout=5m", objects=objects)
 
-    def processes(self) -> dict[str, Path]:
-        """The folder in /proc of each host's master or worker."""
-        found: dict[str, Path] = {}
-        for process in Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                words = (process / "cmdline").read_bytes().decode(errors="replace").split("\0")
-                for host in HOSTS:
-                    if words[1:2] in (["master"], ["worker"]) and str(self.folder / ".tern" / host) in words:
-                        found[host] = process
+    def hosts(self) -> dict[str, int]:
+        """The process of each host's master or worker."""
+        found = {host: process for process, host in self.servers().items()}
         if len(found) < len(HOSTS):
-            raise CommandError(f"only these hosts run: {' '.join(sorted(found))}")
+            raise Failure(f"only these hosts run: {' '.join(sorted(found))}")
         return found
 
     def cpu_seconds(self) -> float:
         """The processor time of the hosts with their pods, and of this script with its commands."""
-        root, hosts = Path("/sys/fs/cgroup"), f"tern-{hashlib.sha256(bytes(self.folder)).hexdigest()[:6]}-*"
+        root, hosts = Path("/sys/fs/cgroup"), f"{self.prefix}-*"
         version1 = sum(int(file.read_text()) / 1e9 for file in root.glob(f"cpuacct/{hosts}/cpuacct.usage"))
         version2 = sum(int(file.read_text().split()[1]) / 1e6 for file in root.glob(f"{hosts}/cpu.stat"))
         return version1 + version2 + sum(os.times()[:4])
 
-    def metrics(self, host: str, process: Path) -> str:
+    def metrics(self, host: str) -> str:
         if host.startswith("m"):
-            return self.run(
-                "nsenter", f"--net={process}/ns/net", "kubectl", "--server=https://127.0.0.1:6443", "get",
-                "--raw=/metrics")
+            return self.run(*self.inside(host), "kubectl", "--server=https://127.0.0.1:6443", "get", "--raw=/metrics")
         paths = ["metrics", "metrics/cadvisor", "metrics/probes"]
         return "".join(self.read(f"/api/v1/nodes/{host}/proxy/{path}") for path in paths)
 
-    def sample(self, processes: dict[str, Path]) -> Sample:
-        if self.processes() != processes:
-            raise CommandError("a master or worker has restarted")
+    def sample(self, processes: dict[str, int]) -> Sample:
+        if self.hosts() != processes:
+            raise Failure("a master or worker has restarted")
         sample: Sample = {}
         for host, process in processes.items():
-            status = dict(re.findall(r"^(\w+):\s+(\d+)", (process / "status").read_text(), re.MULTILINE))
-            sample[host, "memory kB"] = int(status["RssAnon"])
-            sample[host, "threads"] = int(status["Threads"])
-            sample[host, "descriptors"] = len(os.listdir(process / "fd"))
-            lines = self.metrics(host, process).splitlines()
+            numbers = status(process)
+            sample[host, "memory kB"] = numbers["RssAnon"]
+            sample[host, "threads"] = numbers["Threads"]
+            sample[host, "descriptors"] = len(os.listdir(f"/proc/{process}/fd"))
+            lines = self.metrics(host).splitlines()
             # A histogram counts once. Otherwise a master's first request of some kind would look like 60 new series.
             series = [line for line in lines if not re.match(r"#|\w+_(bucket|sum)\b", line)]
             sample[host, "metric series"] = len(series)
             sample[host, "series of deleted objects"] = sum(bool(re.search(r"soak\d", line)) for line in series)
-            sample[host, "disk kB"] = disk_kilobytes(self.folder / ".tern" / host)
+            sample[host, "disk kB"] = disk_kilobytes(self.state / host)
         return sample
 
 
@@ -197,7 +168,7 @@ def start_target(cluster: Cluster) -> None:
     pod["metadata"]["labels"] = {"app": "web"}
     service = make("v1", "Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 8080}]})
     cluster.kubectl("wait", "--for=create", "serviceaccount/default", "--timeout=5m")
-    cluster.kubectl("create", objects=[pod, service])
+    cluster.handle("create", objects=[pod, service])
     cluster.kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=5m")
 
 
@@ -222,10 +193,10 @@ def definitions(cluster: Cluster) -> None:
         names = {"plural": f"{name}s", "kind": name.title()}
         spec = {"group": "soak.example", "scope": "Cluster", "names": names, "versions": [version]}
         objects = [make("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{name}s.soak.example", spec=spec)]
-        cluster.kubectl("create", "--validate=false", objects=objects)
-        cluster.kubectl("wait", "--for=condition=Established", "--timeout=5m", objects=objects)
+        cluster.handle("create", "--validate=false", objects=objects)
+        cluster.handle("wait", "--for=condition=Established", "--timeout=5m", objects=objects)
         cluster.kubectl("get", f"--raw=/apis/soak.example/v1/{name}s")
-        cluster.kubectl("delete", objects=objects)
+        cluster.handle("delete", objects=objects)
 
 
 def leaders(cluster: Cluster) -> None:
@@ -255,14 +226,12 @@ def tokens(cluster: Cluster) -> None:
 
 def watches(cluster: Cluster) -> None:
     for name in cluster.names(50):
-        with cluster.request(f"/api/v1/pods?watch=1&labelSelector=app!={name}") as response:
-            response.readline()
+        cluster.read_line(f"/api/v1/pods?watch=1&labelSelector=app!={name}")
 
 
 def logs(cluster: Cluster) -> None:
     for _ in range(40):
-        with cluster.request("/api/v1/namespaces/default/pods/web/log?follow=1") as response:
-            response.readline()
+        cluster.read_line("/api/v1/namespaces/default/pods/web/log?follow=1")
 
 
 def proxy(cluster: Cluster) -> None:
@@ -324,17 +293,17 @@ class Pace:
 
 def rounds(cluster: Cluster, name: str, seconds: float, pace: Pace) -> tuple[list[Sample], list[str]]:
     """Repeats one churn, and returns its samples and errors."""
-    processes: dict[str, Path] = {}
+    processes: dict[str, int] = {}
     samples: list[Sample] = []
     errors: list[str] = []
     deadline, least = time.monotonic() + seconds, WARM_UP_ROUNDS + ROUNDS_MIN
     while len(errors) < ERRORS_MAX and (len(samples) < least or time.monotonic() < deadline):
         began = time.monotonic()
         try:
-            processes = processes or cluster.processes()
+            processes = processes or cluster.hosts()
             CHURNS[name](cluster)
             samples.append(cluster.sample(processes))
-        except (CommandError, OSError, subprocess.TimeoutExpired, http.client.HTTPException) as error:
+        except (Failure, *UNANSWERED) as error:
             errors.append(f"{name}: {error}")
             time.sleep(10)
         # The pause has an end, because an idle cluster may already use more than the limit.
@@ -362,11 +331,6 @@ def soak(cluster: Cluster, name: str, seconds: float, pace: Pace) -> list[str]:
     ]
 
 
-def handle_signals(handler: Callable[..., None] | signal.Handlers) -> None:
-    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, handler)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
@@ -380,14 +344,10 @@ def main() -> None:
     options = parser.parse_args()
     if os.geteuid():
         raise SystemExit("root is needed for the cluster's hosts: run this with sudo")
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    handle_signals(lambda *_: sys.exit(1))
-    with contextlib.ExitStack() as cleanup:
-        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tern-soak-"))).resolve()
-        cluster = Cluster(folder, os.path.abspath(options.program))
-        cleanup.callback(cluster.run, cluster.program, "down", "--remove")
-        cleanup.callback(handle_signals, signal.SIG_IGN)
-        cluster.up()
+    exit_on_signal(1, ENDINGS)
+    with Cluster(Path(options.program)) as cluster, contextlib.ExitStack() as cleanup:
+        cleanup.callback(ignore_signals)
+        cluster.start()
         start_target(cluster)
         print("The largest growth of any host, after the warm-up:\n")
         print(f"| churn | rounds | {' | '.join(ALLOWANCES)} |\n{'|---' * (len(ALLOWANCES) + 2)}|", flush=True)
@@ -402,7 +362,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except (CommandError, subprocess.TimeoutExpired) as failed:
-        sys.exit(str(failed))
+    exit_with(main)

@@ -8,24 +8,20 @@ that of the CRI calls that start a pod with one container, sent to the same cont
 the pods. Needs root and python3-grpcio.
 """
 import argparse
-import base64
 import concurrent.futures
-import http.client
 import json
 import os
-import re
-import shutil
-import signal
 import socket
-import ssl
-import subprocess
-import sys
-import tempfile
 import threading
 import time
+from pathlib import Path
 
 import grpc
+from Harness.api import Connection
+from Harness.devcluster import DevCluster, new_folder
 from Harness.network import entered
+from Harness.processes import cpu_seconds, status
+from Harness.program import exit_on_signal, exit_with
 
 PARTS = ["starts", "together", "services"]
 IMAGE, WORKER = "tern.local/tools:1", "w1"
@@ -80,73 +76,27 @@ class Runtime:
         self.call("RemovePodSandbox", (1, pod))
 
 
-class Cluster:
-    """A development cluster in a directory of its own."""
-
-    def __init__(self, program, folder):
-        self.program, self.folder = program, folder
-
-    def run(self, *arguments):
-        done = subprocess.run([self.program, *arguments], cwd=self.folder, capture_output=True, text=True)
-        if done.returncode:
-            raise SystemExit(f"tern {' '.join(arguments)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
-        return done.stdout
-
+class Cluster(DevCluster):
     def start(self):
-        # Without this folder, `tern` would act on the cluster that KUBECONFIG names.
-        os.makedirs(f"{self.folder}/.tern", exist_ok=True)
-        self.run("up")
-        with open(f"{self.folder}/.tern/kubeconfig") as file:
-            config = file.read()
-        self.port = int(re.search(r"server: https://127.0.0.1:(\d+)", config)[1])
-        files = {}
-        for name in ("certificate-authority", "client-certificate", "client-key"):
-            files[name] = f"{self.folder}/{name}"
-            with open(files[name], "wb") as file:
-                file.write(base64.b64decode(re.search(name + r"-data: *\"?([^\s\"]+)", config)[1]))
-        self.context = ssl.create_default_context(cafile=files["certificate-authority"])
-        self.context.load_cert_chain(files["client-certificate"], files["client-key"])
-        self.own = threading.local()
-        self.worker = self.find_worker()
-
-    def find_worker(self):
-        """The process ID of the worker's program, as this machine sees it."""
-        for entry in os.listdir("/proc"):
-            try:
-                with open(f"/proc/{entry}/cmdline", "rb") as file:
-                    words = file.read().split(b"\0")
-            except (OSError, ValueError):
-                continue
-            if words[1:2] == [b"worker"] and f"{self.folder}/.tern/{WORKER}".encode() in words:
-                return int(entry)
-        raise SystemExit(f"{WORKER} does not run")
+        self.up()
+        self.tls, self.own = self.credentials.tls(), threading.local()
+        self.worker = {host: process for process, host in self.servers().items()}[WORKER]
 
     def connection(self):
-        return http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context, timeout=TIMEOUT)
+        return Connection("127.0.0.1", self.port(), self.tls, TIMEOUT)
 
-    def call(self, method, path, body=None, kind="application/json"):
+    def call(self, method, path, body=None):
         if not hasattr(self.own, "connection"):
             self.own.connection = self.connection()
-        self.own.connection.request(method, path, json.dumps(body) if body else None, {"content-type": kind})
-        answer = self.own.connection.getresponse()
-        text = answer.read()
-        if answer.status not in (200, 201):
-            raise SystemExit(f"{method} {path}: {answer.status} {text[:300]}")
-        return json.loads(text)
+        return json.loads(self.own.connection.require(method, path, body))
 
     def memory(self):
         """MiB of the worker's program."""
-        with open(f"/proc/{self.worker}/status") as file:
-            return int(re.search(r"VmRSS:\s+(\d+)", file.read())[1]) / 1024
+        return status(self.worker)["VmRSS"] / 1024
 
     def busy(self):
         """Seconds of processor time that the worker's program has used."""
-        with open(f"/proc/{self.worker}/stat") as file:
-            fields = file.read().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    def end(self):
-        subprocess.run([self.program, "down", "--remove"], cwd=self.folder, capture_output=True)
+        return cpu_seconds(self.worker)
 
 
 class Pods:
@@ -154,9 +104,7 @@ class Pods:
 
     def __init__(self, cluster):
         self.ready, self.present, self.changed = {}, set(), threading.Condition()
-        connection = cluster.connection()
-        connection.request("GET", f"{PODS}?watch=1&resourceVersion=0&timeoutSeconds=86400")
-        self.stream = connection.getresponse()
+        self.stream = cluster.connection().stream(f"{PODS}?watch=1&resourceVersion=0&timeoutSeconds=86400")
         threading.Thread(target=self.follow, daemon=True).start()
 
     def follow(self):
@@ -292,10 +240,8 @@ def main():
     options = parser.parse_args()
     if os.geteuid():
         raise SystemExit("root is needed for the cluster's hosts: run this with sudo")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    folder = tempfile.mkdtemp(prefix="tern-bench-")
-    cluster = Cluster(os.path.abspath(options.program), folder)
-    try:
+    exit_on_signal(1)
+    with Cluster(Path(options.program), new_folder("tern-bench-")) as cluster:
         cluster.start()
         runtime = Runtime(cluster.worker)
         if "starts" in options.only:
@@ -305,10 +251,7 @@ def main():
         if "services" in options.only:
             services(cluster, options.services)
         print(f"load of the machine: {os.getloadavg()[0]:.1f}")
-    finally:
-        cluster.end()
-        shutil.rmtree(folder, ignore_errors=True)
 
 
 if __name__ == "__main__":
-    main()
+    exit_with(main)

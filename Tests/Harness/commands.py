@@ -20,7 +20,7 @@ class Commands:
     def __init__(
         self, folder: Path | None = None, environment: dict[str, str] | None = None, seconds: float | None = None
     ) -> None:
-        self._folder, self.environment, self.seconds = folder, environment, seconds
+        self.folder, self.environment, self.seconds = folder, environment, seconds
 
     def attempt(
         self, *words: object, stdin: str = "", seconds: float | None = None, merged: bool = False
@@ -33,7 +33,7 @@ class Commands:
         try:
             return subprocess.run(
                 command, input=stdin, stdout=subprocess.PIPE, stderr=errors, text=True, errors="replace", check=False,
-                cwd=self._folder, env=self.environment, timeout=seconds or self.seconds)
+                cwd=self.folder, env=self.environment, timeout=seconds or self.seconds)
         except subprocess.TimeoutExpired as late:
             said = ((late.stdout or b"") + (late.stderr or b"")).decode(errors="replace")
             return subprocess.CompletedProcess(command, TOO_LONG, "", f"{said}(killed after {late.timeout:.0f} s)")

@@ -7,8 +7,6 @@ until all were `ok` again. Needs root.
 import argparse
 import os
 import shutil
-import signal
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +16,7 @@ from pathlib import Path
 from cluster import Cluster, wait_for
 from faults import ROWS, Fault, Row
 from Harness import Failure
+from Harness.program import exit_on_signal, exit_with
 from signals import SIGNALS, Prometheus, names
 
 RECOVERY_SECONDS = 30
@@ -136,11 +135,11 @@ def arguments() -> argparse.Namespace:
 
 def main() -> int:
     options = arguments()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    exit_on_signal(2)
     failures = []
     with ExitStack() as cleanup:
         cluster = Cluster(options.program)
-        cleanup.callback(cluster.remove)
+        cleanup.callback(cluster.remove, seconds=300)
         cluster.start()
         prometheus = Prometheus(cluster) if Prometheus.is_installed() and not options.faults_only else None
         if prometheus:
@@ -161,7 +160,4 @@ def main() -> int:
     return 1 if failures else 0
 
 
-try:
-    sys.exit(main())
-except Failure as failure:
-    sys.exit(f"the test cannot go on: {failure}")
+exit_with(main, "the test cannot go on: ")

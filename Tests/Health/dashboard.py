@@ -3,9 +3,7 @@
 import argparse
 import base64
 import json
-import signal
 import subprocess
-import sys
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -13,6 +11,7 @@ from pathlib import Path
 from cluster import MASTERS, Cluster, wait_for
 from faults import killed
 from Harness import Failure
+from Harness.program import exit_on_signal
 
 FLAGS = (
     "--headless",
@@ -83,10 +82,10 @@ def main() -> None:
     parser.add_argument("--program", type=Path, default=Path(".build/debug/tern"), help="the tern to test")
     parser.add_argument("--picture", type=Path, help="save the page with one dead master as this PNG file")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    exit_on_signal(2)
     with ExitStack() as cleanup:
         cluster = Cluster(options.program)
-        cleanup.callback(cluster.remove)
+        cleanup.callback(cluster.remove, seconds=300)
         cluster.start()
         browser = Browser(cluster, cleanup)
         browser.expect("All is well")

@@ -7,8 +7,9 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, TRAP, Cluster, address, pod, wait_for
+from cluster import MASTERS, TRAP, Cluster, pod, wait_for
 from Harness import Failure
+from Harness.devcluster import address
 
 
 @dataclass
@@ -209,9 +210,9 @@ def failed_backup(cluster: Cluster) -> Iterator[Fault]:
     remote, key, settings = folder / "far", folder / "key", folder / "rclone.conf"
     settings.write_text("[far]\ntype = local\n")
     cluster.run("age-keygen", "-o", key)
-    offsite = ("nsenter", f"--net={cluster.network('sw')}", "tern", "offsite")
+    offsite = (*cluster.inside("sw"), "tern", "offsite")
     master = ("--endpoint", f"https://{address('m1')}:2379", "--pki-dir", cluster.pki, "--data-dir", folder)
-    recipient = ("--recipient", cluster.run("age-keygen", "-y", key))
+    recipient = ("--recipient", cluster.run("age-keygen", "-y", key).strip())
     cluster.run(*offsite, "enable", f"far:{remote}/away", "--rclone-config", settings, *recipient, *master)
     try:
         shutil.rmtree(remote)
@@ -233,7 +234,7 @@ def dead_worker(cluster: Cluster) -> Iterator[Fault]:
 
 @row(seconds=50)
 def runtime_cannot_start(cluster: Cluster) -> Iterator[Fault]:
-    program = cluster.on("w2", "command -v containerd")
+    program = cluster.on("w2", "command -v containerd").strip()
     cluster.on("w2", f"mount --bind /bin/false {program}")
     try:
         cluster.on("w2", f"kill -KILL {' '.join(runtimes(cluster))}")

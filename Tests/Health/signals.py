@@ -3,13 +3,15 @@
 import json
 import re
 import shutil
-import subprocess
+import signal
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, WORKERS, Cluster, address, wait_for
+from cluster import MASTERS, WORKERS, Cluster, wait_for
 from Harness import Failure
+from Harness.devcluster import address
+from Harness.processes import Processes
 
 MONITORING = Path(__file__).resolve().parents[2] / "packaging/monitoring"
 LEVELS = ("ok", "at risk", "failing")
@@ -103,7 +105,7 @@ class Prometheus:
         folder.mkdir()
         cluster.kubectl("apply", "-f", MONITORING / "prometheus-access.yaml")
         token = cluster.kubectl("create", "token", "prometheus", "--namespace=kube-system", "--duration=4h")
-        (folder / "token").write_text(token)
+        (folder / "token").write_text(token.strip())
         shutil.copy(cluster.pki / "ca.crt", folder)
         shutil.copy(MONITORING / "tern-rules.yml", folder)
         nodes = [{"targets": [f"{address(worker)}:10250"], "labels": {"node": worker}} for worker in WORKERS]
@@ -111,14 +113,11 @@ class Prometheus:
         settings = (MONITORING / "prometheus.yml").read_text().replace("interval: 15s", "interval: 5s")
         (folder / "prometheus.yml").write_text(re.sub(r"10\.0\.0\.(\d)", lambda m: address(f"m{m[1]}"), settings))
         flags = ["--config.file=prometheus.yml", f"--web.listen-address=127.0.0.1:{self.PORT}"]
-        with open(folder / "log", "w") as log:
-            self.process = subprocess.Popen(
-                ["nsenter", f"--net={cluster.network('sw')}", "prometheus", *flags], cwd=folder, stdout=log, stderr=log
-            )
+        self.processes = Processes(folder)
+        self.processes.start("prometheus", *cluster.inside("sw"), "prometheus", *flags)
 
     def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
+        self.processes.end(signal.SIGTERM)
 
     def ask(self, path: str) -> dict:
         status, body = self.cluster.get("127.0.0.1", self.PORT, f"/api/v1/{path}", secure=False)

@@ -3,14 +3,11 @@
 import argparse
 import doctest
 import os
-import shutil
-import signal
-import subprocess
-import sys
-import tempfile
 from pathlib import Path
 
 import page
+from Harness.devcluster import DevCluster, new_folder
+from Harness.program import exit_on_signal, exit_with
 from Harness.waiting import Patience
 from page import Failure, Step
 
@@ -24,33 +21,21 @@ class Terminal:
     """A directory that stands for the reader's clone. Variables last from one command to the next."""
 
     def __init__(self, program: Path) -> None:
-        self.folder: Path = Path(tempfile.mkdtemp(prefix="tern-tutorial-")).resolve()
-        (self.folder / "bin").mkdir()
-        shutil.copy(program, self.folder / "bin/tern")
+        self.cluster = DevCluster(program, new_folder("tern-tutorial-"))
+        self.cluster.copy_program()
+        self.folder: Path = self.cluster.folder
         # The program is built already, so `make up` has only its last step left.
         (self.folder / "Makefile").write_text("up:\n\t@bin/tern up\n")
-        self.variables: dict[str, str] = {**os.environ, "KUBECONFIG": str(self.folder / ".tern/kubeconfig")}
+        self.cluster.environment["PATH"] = os.environ["PATH"]
 
     def run(self, command: str) -> str:
-        result = subprocess.run(
-            ["timeout", str(COMMAND_SECONDS_MAX), "bash", "-aec", f"{command}\nenv -0 >variables"],
-            cwd=self.folder,
-            env=self.variables,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
+        script = f"{command}\nenv -0 >variables"
+        result = self.cluster.attempt("timeout", COMMAND_SECONDS_MAX, "bash", "-aec", script, merged=True)
         if result.returncode:
             raise Failure(f"exit {result.returncode}: {result.stdout}")
-        self.variables = dict(pair.split("=", 1) for pair in (self.folder / "variables").read_text().split("\0")[:-1])
+        pairs = (self.folder / "variables").read_text().split("\0")[:-1]
+        self.cluster.environment = dict(pair.split("=", 1) for pair in pairs)
         return result.stdout.replace(str(self.folder), SHOWN_FOLDER)
-
-    def close(self) -> None:
-        if (self.folder / ".tern").exists():
-            self.run("bin/tern down --remove")
-        shutil.rmtree(self.folder)
 
 
 def follow(step: Step, terminal: Terminal) -> list[str]:
@@ -78,14 +63,14 @@ def main() -> None:
         parser.error(f"there is no program {options.program}")
     if doctest.testmod(page).failed:
         raise Failure("the comparison fails its own examples")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    exit_on_signal(2)
     text = PAGE.read_text()
     steps = page.steps(text)
     terminal = Terminal(options.program)
     try:
         results = [(step.span, follow(step, terminal)) for step in steps]
     finally:
-        terminal.close()
+        terminal.cluster.remove(COMMAND_SECONDS_MAX)
     if options.update:
         for (start, end), lines in reversed(results):
             text = text[:start] + "".join(f"{line}\n" for line in lines) + text[end:]
@@ -94,7 +79,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failure as failure:
-        sys.exit(f"FAILED: {failure}")
+    exit_with(main, "FAILED: ")

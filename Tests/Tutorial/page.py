@@ -3,6 +3,8 @@
 import re
 from dataclasses import dataclass
 
+import Harness
+
 OMISSION: str = "..."
 BLOCK: re.Pattern[str] = re.compile(r"^```(.*)\n((?:.*\n)*?)```$", re.MULTILINE)
 # A command is one line, a here-document or a loop. Its output lasts until the next prompt.
@@ -23,7 +25,7 @@ VARYING: tuple[tuple[str, str], ...] = (
 )
 
 
-class Failure(Exception):
+class Failure(Harness.Failure):
     """The page and the product disagree."""
 
 

@@ -3,10 +3,8 @@ the development cluster of the current directory. Meanwhile another namespace's 
 work, and no master or worker may pass a cap on memory. Cluster-wide kinds, which only administrators write, are dry
 runs."""
 import argparse
-import hashlib
 import http.client
 import json
-import subprocess
 import sys
 import tempfile
 import time
@@ -17,24 +15,26 @@ import kinds
 from bases import BASES
 from client import Client
 from Harness.api import Credentials
+from Harness.devcluster import DevCluster
+from Harness.processes import status
 from Harness.waiting import Patience
 
 BYTES_MAX = 1_200_000
 MEMORY_MAX = 1 << 30
 # Only a guard against hanging: the run prints how long the neighbour really took.
 PATIENCE_SECONDS = 180
+CLUSTER = DevCluster(Path("tern"), Path.cwd(), seconds=2 * PATIENCE_SECONDS)
 CEL_STEPS = ["{}.map(a, [a, a])", "{}.map(a, {{a: a}})", "{}.map(a, dyn(a) + dyn(a))", "[{}]", "({} + [1])",
              "[1, 2, 3].map(b, {})", "['%s'.format([{}])]", "{}.map(a, optional.of([a, a]))"]
 
 
 def kubectl(*words):
-    return subprocess.run(["kubectl", "--kubeconfig=.tern/kubeconfig", *words], capture_output=True, text=True,
-                          timeout=2 * PATIENCE_SECONDS)
+    return CLUSTER.attempt("kubectl", *words)
 
 
-def connect(folder):
-    credentials = Credentials.extract(Path(".tern/kubeconfig").read_text(), folder)
-    return Client(["127.0.0.1"], credentials, Path("kubectl"), folder, int(Path(".tern/port").read_text()))
+def connect(cluster, folder):
+    credentials = Credentials.extract((cluster.state / "kubeconfig").read_text(), folder)
+    return Client(["127.0.0.1"], credentials, Path("kubectl"), folder, cluster.port())
 
 
 def places(value, at=()):
@@ -177,25 +177,9 @@ class Run:
         assert result.returncode == 0, result.stderr
 
 
-def servers():
-    """The processes of this cluster's masters and workers."""
-    mark = f"tern-{hashlib.sha256(bytes(Path.cwd())).hexdigest()[:6]}-"
-    parents = {}
-    for process in Path("/proc").glob("[0-9]*"):
-        try:
-            words = (process / "cmdline").read_bytes().split(b"\0")
-            if words[1:2] in ([b"master"], [b"worker"]) and mark in (process / "cgroup").read_text():
-                parents[process.name] = (process / "status").read_text().split("PPid:")[1].split()[0]
-        except (FileNotFoundError, ProcessLookupError):
-            continue  # It has ended.
-    # Until a worker's child has become nft or another program, it has the worker's command line.
-    return {process for process, parent in parents.items() if parent not in parents}
-
-
 def peak(processes):
     """The highest peak of memory among the processes. It fails if one has ended."""
-    texts = [Path(f"/proc/{process}/status").read_text() for process in processes]
-    return max(int(text.split("VmHWM:")[1].split()[0]) << 10 for text in texts)
+    return max(status(process)["VmHWM"] << 10 for process in processes)
 
 
 def main():
@@ -206,11 +190,11 @@ def main():
     options = parser.parse_args()
     sys.setrecursionlimit(5000)
     http.client._MAXHEADERS = 1000  # Each unknown field gets a warning.
-    processes = servers()
+    processes = CLUSTER.servers()
     assert len(processes) == 5, "it needs the five hosts of a development cluster"
     with tempfile.TemporaryDirectory() as folder:
         for seed in range(options.seed, options.seed + options.count):
-            run = Run(connect(Path(folder)), seed, options.bytes_max)
+            run = Run(connect(CLUSTER, Path(folder)), seed, options.bytes_max)
             try:
                 run.prepare()
                 for number in range(len(run.sources)):

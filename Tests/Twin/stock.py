@@ -2,12 +2,12 @@
 
 They run on the host m3, which has no worker, under a second address. So they end with the cluster.
 """
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 from growth import connect
 from Harness.api import kubeconfig
+from Harness.devcluster import DevCluster
 from Harness.processes import Processes
 from Harness.waiting import Patience
 from tree import get, text
@@ -35,27 +35,16 @@ KUBELET = {
         ["ContainerRestartRules", "EnvFiles", "HostnameOverride"], True)}
 
 
-class Cluster:
+class Cluster(DevCluster):
     """Lives in the current directory."""
 
     def __init__(self, program: Path, reference: Path) -> None:
-        self.program, self.reference, self.folder = program, reference, Path.cwd()
-        self.processes = Processes(self.folder)
-        # Without this folder, `tern` would act on the cluster that KUBECONFIG names.
-        (self.folder / ".tern").mkdir()
-
-    def tern(self, *words: str) -> str:
-        result = subprocess.run([self.program, *words], capture_output=True, text=True, timeout=START_SECONDS_MAX)
-        if result.returncode:
-            raise RuntimeError(f"tern {' '.join(words)}: {result.stderr}")
-        return result.stdout
-
-    def on(self, host: str, script: str) -> str:
-        return self.tern("host", host, "--", "sh", "-ec", script)
+        super().__init__(program, Path.cwd(), START_SECONDS_MAX)
+        self.reference, self.running = reference, Processes(self.folder)
 
     def start(self) -> None:
-        self.tern("up")
-        self.client = connect(self.folder)
+        self.up()
+        self.client = connect(self, self.folder)
         self.on(HOST, f"ip address add {ADDRESS}/24 dev eth0")
         self._start_runtime()
         self._start_kubelet()
@@ -97,7 +86,7 @@ class Cluster:
     def restart_nodes(self) -> None:
         """Restarts the worker w1 and the kubelet. Their containers keep running."""
         self.on(HOST, "kill $(cat /run/kubelet.pid)")
-        self.processes["kubelet"].wait(START_SECONDS_MAX)
+        self.running["kubelet"].wait(START_SECONDS_MAX)
         self._spawn_kubelet()
         self.tern("restart", "w1", f"--timeout={START_SECONDS_MAX}")
         self._wait_for_kubelet()
@@ -110,12 +99,13 @@ class Cluster:
         return get(self.client.send("GET", f"/api/v1/nodes/{NODE}").body, *path)
 
     def _spawn(self, name: str, *words: str) -> None:
-        self.processes.start(name, self.program, "host", HOST, "--", *words)
+        self.running.start(name, self.program, "host", HOST, "--", *words)
 
     def wait(self, condition: str, holds: Callable[[], object]) -> None:
-        self.processes.wait(Patience(START_SECONDS_MAX), condition, holds)
+        self.running.wait(Patience(START_SECONDS_MAX), condition, holds)
 
     def end(self) -> None:
-        self.tern("down")
-        for process in self.processes.values():
+        if self.state.exists():
+            self.tern("down")
+        for process in self.running.values():
             process.wait()

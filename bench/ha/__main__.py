@@ -5,10 +5,6 @@ import contextlib
 import json
 import os
 import shutil
-import signal
-import subprocess
-import sys
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
@@ -18,6 +14,7 @@ import hardships
 import report
 from clients import Client, Wait
 from Harness.processes import cpu_seconds, status
+from Harness.program import exit_on_signal, exit_with
 from planes import ADDRESSES, Fault, Kubernetes, Plane, wait
 from report import Endurance, Row
 
@@ -35,7 +32,7 @@ BOUND: str = "/api/v1/namespaces/default/pods?fieldSelector=spec.nodeName%3Dnode
 
 
 def create(plane: Plane, items: list[object]) -> None:
-    plane.run(*plane.balanced(), "create", "--validate=false", "-f", "-", text="\n".join(map(json.dumps, items)))
+    plane.run(*plane.balanced(), "create", "--validate=false", "-f", "-", stdin="\n".join(map(json.dumps, items)))
 
 
 def furnish(plane: Plane) -> None:
@@ -160,15 +157,14 @@ def idle(plane: Plane) -> str:
 
 @contextlib.contextmanager
 def started(kind: type[Plane], options: argparse.Namespace) -> Iterator[Plane]:
-    with tempfile.TemporaryDirectory(prefix="tern-ha-") as folder:
-        plane = kind(Path(folder).resolve(), options.tern.resolve(), options.upstream.resolve())
-        try:
-            plane.start()
-            plane.settle()
-            furnish(plane)
-            yield plane
-        finally:
-            plane.end()
+    plane = kind(options.tern.resolve(), options.upstream.resolve())
+    try:
+        plane.start()
+        plane.settle()
+        furnish(plane)
+        yield plane
+    finally:
+        plane.end()
 
 
 def publish(rows: list[Row]) -> None:
@@ -191,7 +187,7 @@ def main() -> None:
         parser.error(
             "it needs root, haproxy, and as UPSTREAM the folder DIR/bin of: "
             "micromamba create -p DIR -c conda-forge kubernetes-server kubernetes-client etcd")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    exit_on_signal(1)
     counts = {Plane: options.count, Kubernetes: options.count if options.peer_count is None else options.peer_count}
     rows: list[Row] = []
     endured: list[Endurance] = []
@@ -207,7 +203,4 @@ def main() -> None:
                 print(idle(plane), flush=True)
 
 
-try:
-    main()
-except subprocess.CalledProcessError as failed:
-    sys.exit(f"{failed}\n{failed.stdout}{failed.stderr}")
+exit_with(main)

@@ -40,7 +40,7 @@ def far_links(plane: Plane, milliseconds: int) -> Iterator[None]:
         for host in ADDRESSES:
             plane.run(*plane.inside("sw"), "sh", "-ec", script, host)
 
-    wire = [*plane.inside("sw"), str(plane.tern.with_name("chaos")), "wire", f"--delay={milliseconds // 4}"]
+    wire = [*plane.inside("sw"), str(plane.program.with_name("chaos")), "wire", f"--delay={milliseconds // 4}"]
     for_each_port(
         "ip link add $0-far type veth peer name $0-near; ip link set $0-near up; "
         "echo 1 > /proc/sys/net/ipv4/conf/$0/arp_ignore")

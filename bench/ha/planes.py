@@ -2,21 +2,21 @@
 
 import contextlib
 import enum
-import hashlib
 import json
 import os
 import signal
-import subprocess
 import time
 from pathlib import Path
 
+from Harness import Failure
+from Harness.devcluster import DevCluster, address, new_folder
 from Harness.processes import Processes
 from Harness.upstream import KEY_FLAGS, TOKEN_FLAG, make_administrator, make_certificate, member_flags
 from Harness.waiting import Patience
 
-ADDRESSES: dict[str, str] = {"m1": "10.89.0.11", "m2": "10.89.0.12", "m3": "10.89.0.13"}
+ADDRESSES: dict[str, str] = {host: address(host) for host in ("m1", "m2", "m3")}
 SECONDS_MAX: int = 300
-wait = Patience(SECONDS_MAX, tolerated=(subprocess.CalledProcessError,)).wait
+wait = Patience(SECONDS_MAX, tolerated=(Failure,)).wait
 
 
 class Fault(enum.Enum):
@@ -25,25 +25,17 @@ class Fault(enum.Enum):
     CUT_OFF = "cut off"
 
 
-class Plane:
+class Plane(DevCluster):
     """Tern's masters behind their gateway, which is the balancer that every worker has for its pods."""
 
     name: str = "Tern"
     # What a member of the store logs when it has won an election.
     victory: bytes = b"role=leading"
 
-    def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
-        self.folder, self.tern, self.upstream = folder, tern, upstream
-        self.prefix: str = "tern-" + hashlib.sha256(bytes(folder)).hexdigest()[:6]
+    def __init__(self, tern: Path, upstream: Path) -> None:
+        super().__init__(tern, new_folder("tern-ha-"), SECONDS_MAX)
+        self.upstream = upstream
         self.config: str = ".tern/kubeconfig"
-
-    def run(self, *words: object, text: str = "") -> str:
-        return subprocess.run(
-            list(map(str, words)), cwd=self.folder, input=text, capture_output=True, text=True, check=True,
-            timeout=SECONDS_MAX).stdout
-
-    def inside(self, host: str) -> list[str]:
-        return ["nsenter", f"--net=/run/netns/{self.prefix}-{host}"]
 
     def balanced(self) -> list[str]:
         return [f"{self.upstream}/kubectl", f"--kubeconfig={self.config}", "--cache-dir=cache"]
@@ -51,26 +43,20 @@ class Plane:
     def direct(self, host: str) -> list[str]:
         return [*self.inside("sw"), *Plane.balanced(self), f"--server=https://{ADDRESSES[host]}:6443"]
 
-    def processes(self, host: str) -> list[int]:
-        return list(map(int, self.run("ip", "netns", "pids", f"{self.prefix}-{host}").split()))
-
     def store_log(self, host: str) -> Path:
         return self.folder / f".tern/log/{host}.log"
 
     def start(self) -> None:
-        self.run(self.tern, "up", "--workers", 0)
+        self.up("--workers", 0)
 
     def revive(self, host: str) -> None:
-        self.run(self.tern, "start", host)
+        self.tern("start", host)
 
     def end(self) -> None:
         for host in ADDRESSES:
-            if Path(f"/run/netns/{self.prefix}-{host}").exists():
+            if Path(self.network(host)).exists():
                 self.send(self.processes(host), signal.SIGKILL)
-        self.run(self.tern, "down", "--remove")
-
-    def leader(self) -> str:
-        return self.run(self.tern, "leader").strip()
+        self.remove()
 
     def term(self) -> int:
         return int(json.loads(self.run(*self.balanced(), "get", "--raw=/tern/status"))["term"])
@@ -94,7 +80,7 @@ class Plane:
         chains = "".join(
             f"chain {hook} {{ type filter hook {hook} priority 0; ip {end} {{ {others} }} drop; }}\n"
             for hook, end in [("input", "saddr"), ("output", "daddr")])
-        self.run(*self.inside(host), "nft", "-f", "-", text=f"table ip cut {{\n{chains}}}\n")
+        self.run(*self.inside(host), "nft", "-f", "-", stdin=f"table ip cut {{\n{chains}}}\n")
 
     def heal(self, fault: Fault, host: str) -> None:
         if fault is Fault.CUT_OFF:
@@ -111,10 +97,10 @@ class Kubernetes(Plane):
     name: str = "Kubernetes"
     victory: bytes = b"became leader at term"
 
-    def __init__(self, folder: Path, tern: Path, upstream: Path) -> None:
-        super().__init__(folder, tern, upstream)
+    def __init__(self, tern: Path, upstream: Path) -> None:
+        super().__init__(tern, upstream)
         self.config = "config"
-        self.running = Processes(folder, {"PATH": f"{upstream}:{os.environ['PATH']}"})
+        self.running = Processes(self.folder, {"PATH": f"{upstream}:{os.environ['PATH']}"})
 
     def balanced(self) -> list[str]:
         return [*self.inside("sw"), *super().balanced()]

@@ -2,14 +2,14 @@
 
 import argparse
 import shutil
-import signal
-import subprocess
 import sys
-import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
 import diagrams
+from Harness.commands import run
+from Harness.devcluster import DevCluster, new_folder
+from Harness.program import exit_on_signal, exit_with
 
 ROOT: Path = Path(__file__).resolve().parents[2]
 DOCS: Path = ROOT / "docs"
@@ -30,25 +30,20 @@ BROWSER: tuple[str, ...] = (
 
 def drill(program: Path) -> None:
     """The top of the report of a real drill. One that fails leaves the old picture."""
-    with tempfile.TemporaryDirectory(prefix="tern-picture-") as folder:
-
-        def run(*words: str | Path) -> None:
-            subprocess.run(words, cwd=folder, check=True, timeout=900)
-
-        tern = shutil.copy(program, f"{folder}/tern")
-        try:
-            run(tern, "up")
-            run(tern, "drill", "--yes", "--report", "drill.html")
-        finally:
-            run(tern, "down", "--remove")
-        page = f"file://{folder}/drill.html"
-        run(*BROWSER, f"--user-data-dir={folder}/chromium", "--window-size=900,916", "--screenshot=drill.png", page)
-        shutil.copyfile(f"{folder}/drill.png", DOCS / "operate/drill.png")
+    with DevCluster(program, new_folder("tern-picture-"), seconds=900) as cluster:
+        folder = cluster.folder
+        cluster.copy_program()
+        cluster.up()
+        print(cluster.tern("drill", "--yes", "--report", "drill.html"), end="")
+        cluster.tern("down")
+        options = (f"--user-data-dir={folder}/chromium", "--window-size=900,916", "--screenshot=drill.png")
+        cluster.run(*BROWSER, *options, f"file://{folder}/drill.html")
+        shutil.copyfile(folder / "drill.png", DOCS / "operate/drill.png")
 
 
 def dashboard(program: Path) -> None:
     script, picture = ROOT / "Tests/Health/dashboard.py", DOCS / "operate/dashboard.png"
-    subprocess.run([sys.executable, "-B", script, "--program", program, "--picture", picture], check=True)
+    print(run(sys.executable, "-B", script, "--program", program, "--picture", picture), end="")
 
 
 DIAGRAMS: dict[str, tuple[Path, Callable[[], str]]] = {
@@ -70,7 +65,7 @@ def main() -> None:
             parser.error(f"there is no picture '{name}'; choose from {', '.join(known)}")
         if name in SCREENSHOTS and not (shutil.which("chromium") and options.program.is_file()):
             parser.error(f"the picture '{name}' needs chromium and {options.program}")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+    exit_on_signal(2)
     for name in options.names:
         if name in DIAGRAMS:
             file, draw = DIAGRAMS[name]
@@ -80,7 +75,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except subprocess.SubprocessError as error:
-        sys.exit(f"FAILED: {error}")
+    exit_with(main, "FAILED: ")
