@@ -9,8 +9,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from cluster import MASTERS, Cluster, wait_for
-from faults import killed
 from Harness import Failure
+from Harness.faults import killed
 from Harness.program import exit_on_signal
 
 FLAGS = (

@@ -10,6 +10,7 @@ from pathlib import Path
 from cluster import MASTERS, TRAP, Cluster, pod, wait_for
 from Harness import Failure
 from Harness.devcluster import address
+from Harness.faults import dropped, frozen_disk, killed
 
 
 @dataclass
@@ -47,27 +48,6 @@ def row(seconds: int = 30, programs: tuple[str, ...] = ()) -> Callable:
         ROWS[cause.__name__.replace("_", "-")] = Row(contextmanager(cause), seconds, programs)
 
     return register
-
-
-@contextmanager
-def killed(cluster: Cluster, *hosts: str) -> Iterator[None]:
-    try:
-        for host in hosts:
-            cluster.tern("kill", "--power", host)
-        yield
-    finally:
-        cluster.tern("heal")
-
-
-@contextmanager
-def dropped(cluster: Cluster, host: str, match: str) -> Iterator[None]:
-    """The host drops these packets when they arrive."""
-    chain = f"chain arriving {{ type filter hook prerouting priority -300; {match} drop; }}"
-    cluster.on(host, f"nft 'table ip fault {{ {chain}; }}'")
-    try:
-        yield
-    finally:
-        cluster.on(host, "nft delete table ip fault")
 
 
 @contextmanager
@@ -153,14 +133,10 @@ def followers_cut_apart(cluster: Cluster) -> Iterator[Fault]:
 @row(programs=("mkfs.ext4", "fsfreeze"))
 def hung_disk(cluster: Cluster) -> Iterator[Fault]:
     follower = cluster.roles()[1]
-    with own_disk(cluster, follower) as store:
-        cluster.run("fsfreeze", "--freeze", store)
-        try:
-            # Only a write meets the frozen disk.
-            cluster.attempt("kubectl", "annotate", "--overwrite", "namespace", TRAP, f"hung={os.getpid()}", seconds=5)
-            yield Fault([follower], lambda: not cluster.is_ready(follower))
-        finally:
-            cluster.run("fsfreeze", "--unfreeze", store)
+    with own_disk(cluster, follower) as store, frozen_disk(cluster, store):
+        # Only a write meets the frozen disk.
+        cluster.attempt("kubectl", "annotate", "--overwrite", "namespace", TRAP, f"hung={os.getpid()}", seconds=5)
+        yield Fault([follower], lambda: not cluster.is_ready(follower))
 
 
 @row(seconds=40, programs=("mkfs.ext4", "fsfreeze"))
@@ -170,13 +146,9 @@ def hung_disk_no_spare(cluster: Cluster) -> Iterator[Fault]:
         return cluster.attempt(*write, seconds=5).returncode != 0
 
     _, one, other = cluster.roles()
-    with own_disk(cluster, one) as store, killed(cluster, other):
-        cluster.run("fsfreeze", "--freeze", store)
-        try:
-            wait_for("a write meets the frozen disk", write_fails)
-            yield Fault([], write_fails, finding="no-majority")
-        finally:
-            cluster.run("fsfreeze", "--unfreeze", store)
+    with own_disk(cluster, one) as store, killed(cluster, other), frozen_disk(cluster, store):
+        wait_for("a write meets the frozen disk", write_fails)
+        yield Fault([], write_fails, finding="no-majority")
 
 
 @row(programs=("mkfs.ext4",))

@@ -1,6 +1,5 @@
 """Two control planes of three machines each. Both run in the network namespaces of one development cluster."""
 
-import contextlib
 import enum
 import json
 import os
@@ -10,6 +9,7 @@ from pathlib import Path
 
 from Harness import Failure
 from Harness.devcluster import DevCluster, address, new_folder
+from Harness.faults import drop, signal_host, stop_dropping
 from Harness.processes import Processes
 from Harness.upstream import KEY_FLAGS, TOKEN_FLAG, make_administrator, make_certificate, member_flags
 from Harness.waiting import Patience
@@ -55,7 +55,7 @@ class Plane(DevCluster):
     def end(self) -> None:
         for host in ADDRESSES:
             if Path(self.network(host)).exists():
-                self.send(self.processes(host), signal.SIGKILL)
+                signal_host(self, host, signal.SIGKILL)
         self.remove()
 
     def term(self) -> int:
@@ -66,27 +66,18 @@ class Plane(DevCluster):
         # The balancer needs two good probes.
         time.sleep(1)
 
-    @staticmethod
-    def send(processes: list[int], number: signal.Signals) -> None:
-        for process in processes:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(process, number)
-
     def strike(self, fault: Fault, host: str) -> None:
         if fault is not Fault.CUT_OFF:
-            self.send(self.processes(host), signal.SIGKILL if fault is Fault.KILLED else signal.SIGSTOP)
+            signal_host(self, host, signal.SIGKILL if fault is Fault.KILLED else signal.SIGSTOP)
             return
         others = ", ".join(address for name, address in ADDRESSES.items() if name != host)
-        chains = "".join(
-            f"chain {hook} {{ type filter hook {hook} priority 0; ip {end} {{ {others} }} drop; }}\n"
-            for hook, end in [("input", "saddr"), ("output", "daddr")])
-        self.run(*self.inside(host), "nft", "-f", "-", stdin=f"table ip cut {{\n{chains}}}\n")
+        drop(self, host, 0, input=f"ip saddr {{ {others} }}", output=f"ip daddr {{ {others} }}")
 
     def heal(self, fault: Fault, host: str) -> None:
         if fault is Fault.CUT_OFF:
-            self.run(*self.inside(host), "nft", "delete table ip cut")
+            stop_dropping(self, host)
         elif fault is Fault.FROZEN:
-            self.send(self.processes(host), signal.SIGCONT)
+            signal_host(self, host, signal.SIGCONT)
         else:
             self.revive(host)
 
@@ -119,7 +110,7 @@ class Kubernetes(Plane):
     def start(self) -> None:
         super().start()
         for host in ADDRESSES:
-            self.send(self.processes(host), signal.SIGKILL)
+            signal_host(self, host, signal.SIGKILL)
         make_certificate(self.folder, "/CN=bench", ["127.0.0.1", *ADDRESSES.values()])
         make_administrator(self.folder, "https://127.0.0.1:6443", "bench")
         (self.folder / "haproxy.cfg").write_text(
