@@ -1,12 +1,12 @@
 """Adopts a cluster that kubeadm has made, kills its leader, changes things, and gives it back."""
 
 import argparse
-import signal
 import sys
 import time
 from pathlib import Path
 
 import kubeadm
+from Harness.program import exit_on_signal
 from life import LIFE
 from machines import HERE, Lab
 from mishaps import MISHAPS
@@ -29,7 +29,7 @@ def main() -> None:
     steps = [named[name] for name in options.steps] or STEPS
     lab = Lab(options.folder.resolve(), options.machines)
     sys.stdout.reconfigure(line_buffering=True)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    exit_on_signal(1)
     try:
         if kubeadm.create in steps:
             lab.end()

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from disk import Disk
 from Harness.commands import Commands, attempt
+from Harness.machines import as_root
 from Harness.waiting import Patience
 
 HERE = Path(__file__).resolve().parent
@@ -129,23 +130,8 @@ class Machine:
         return Path(f"/proc/{parent}/task/{parent}/children").read_text().strip()
 
     def command(self, *words: object) -> list[str]:
-        return [
-            "nsenter",
-            "-t",
-            self._first_process(),
-            "-n",
-            "-m",
-            "-p",
-            "-u",
-            "-i",
-            "-C",
-            "env",
-            "-i",
-            f"PATH={PATH}",
-            f"HOME={self.folder}",
-            "KUBECONFIG=/etc/kubernetes/admin.conf",
-            *map(str, words),
-        ]
+        kubeconfig = "/etc/kubernetes/admin.conf"
+        return as_root(self._first_process(), *words, PATH=PATH, HOME=self.folder, KUBECONFIG=kubeconfig)
 
     def sh(self, script: str, stdin: str = "") -> str:
         return run(*self.command("sh", "-ec", script), stdin=stdin)

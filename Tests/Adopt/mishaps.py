@@ -8,6 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import kubeadm
+from Harness.machines import together
 from machines import Lab, Machine, wait
 from observe import etcdctl, require_plane, require_writes, traffic
 from steps import adopt, everywhere, refuses
@@ -79,8 +80,7 @@ def lose_machine(lab: Lab) -> None:
         refuses(others[0], f"revert --lost {first.name}", "is not lost")
         refuses(others[0], "revert --lost cp9 --wait-seconds 10", "cp9 is none of cp1, cp2, cp3")
         first.cut_power()
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda each: adopt(each, f"revert --lost {first.name}"), others))
+        together(lambda each: adopt(each, f"revert --lost {first.name}"), others)
         first.boot_again()
         adopt(first, "revert")
     require_plane(lab, is_tern=False)
@@ -103,8 +103,7 @@ def lose_converter(lab: Lab) -> None:
         time.sleep(3)
         assert phase(converter) == "returning", "it has forgotten that the others could go back without it"
         converter.cut_power()
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda each: adopt(each, f"revert --lost {converter.name}"), others))
+    together(lambda each: adopt(each, f"revert --lost {converter.name}"), others)
     converter.boot_again()
     adopt(converter, "revert")
     assert len(etcdctl(converter, "member list").splitlines()) == len(lab.machines)
@@ -120,8 +119,7 @@ def lose_only_master(lab: Lab) -> None:
     assert all(each.result() for each in stopped) and "has joined" in said, "one master alone counts as a success"
     adopt(first, "revert", "has joined|serves the cluster")
     first.cut_power()
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda each: adopt(each, f"revert --lost {first.name}"), others))
+    together(lambda each: adopt(each, f"revert --lost {first.name}"), others)
     first.boot_again()
     adopt(first, "revert")
     members = {etcdctl(each, "member list") for each in lab.machines}

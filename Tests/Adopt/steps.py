@@ -8,11 +8,11 @@ import signal
 import subprocess
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import aged
 import kubeadm
 import shop
+from Harness.machines import together
 from machines import Lab, Machine, wait
 from observe import etcdctl, require_plane, undisturbed
 
@@ -56,8 +56,7 @@ def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0, m
 
 
 def everywhere(lab: Lab, command: str) -> None:
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda machine: adopt(machine, command), lab.machines))
+    together(lambda machine: adopt(machine, command), lab.machines)
 
 
 def refuses(machine: Machine, command: str, reason: str) -> None:
@@ -104,13 +103,10 @@ def interrupt(lab: Lab) -> None:
     """`revert` undoes a `run` that was killed while no API server ran"""
     first = lab.machines[0]
     with undisturbed(lab):
-        with ThreadPoolExecutor() as pool:
-            list(
-                pool.map(
-                    lambda each: adopt(each, "run", "Stopping kube.*Converted" if each is first else "Tern is ready"),
-                    lab.machines,
-                )
-            )
+        together(
+            lambda each: adopt(each, "run", "Stopping kube.*Converted" if each is first else "Tern is ready"),
+            lab.machines,
+        )
         everywhere(lab, "revert")
         require_plane(lab, is_tern=False)
 
@@ -121,8 +117,7 @@ def fail_to_start(lab: Lab) -> None:
     first.write(fault, "[Service]\nExecStartPre=/bin/false\n")
     first.sh("systemctl daemon-reload")
     with undisturbed(lab):
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda each: refuses(each, "run --rehearsal-seconds 1", "adoption was undone"), lab.machines))
+        together(lambda each: refuses(each, "run --rehearsal-seconds 1", "adoption was undone"), lab.machines)
         require_plane(lab, is_tern=False)
     first.sh(f"rm {fault}; systemctl daemon-reload")
 
@@ -190,8 +185,7 @@ def refuse_revert(lab: Lab) -> None:
 def interrupt_revert(lab: Lab) -> None:
     """`run` undoes a `revert` that was killed while the masters stopped"""
     with undisturbed(lab):
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda each: adopt(each, "revert", "Stopping the master", 0.05), lab.machines))
+        together(lambda each: adopt(each, "revert", "Stopping the master", 0.05), lab.machines)
         everywhere(lab, "run")
         require_plane(lab, is_tern=True)
 
@@ -231,14 +225,11 @@ def kill_anywhere(lab: Lab) -> None:
             kill_at = "Stopping" if is_tern else "Stopping kube"
             # The others stop earlier, and have their next steps after the first machine's swap.
             delays = [chance.expovariate(1 if is_tern else 0.4)] + [chance.uniform(0, 20) for _ in lab.machines[1:]]
-            with ThreadPoolExecutor() as pool:
-                list(
-                    pool.map(
-                        lambda each, delay, at=kill_at, goal=not is_tern: adopt(each, commands[goal], at, delay, True),
-                        lab.machines,
-                        delays,
-                    )
-                )
+            together(
+                lambda each, delay, at=kill_at, goal=not is_tern: adopt(each, commands[goal], at, delay, True),
+                lab.machines,
+                delays,
+            )
             phases = [
                 json.loads(each.sh("cat /etc/kubernetes/tern-adoption.json || echo {}")).get("phase")
                 for each in lab.machines

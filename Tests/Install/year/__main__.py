@@ -3,7 +3,6 @@
 import argparse
 import fcntl
 import json
-import signal
 import sys
 import time
 from dataclasses import dataclass
@@ -13,6 +12,7 @@ import machines
 import plan
 from api import CORE, Unanswered
 from cluster import Broken, Cluster, Law
+from Harness.program import exit_on_signal
 from plan import Step
 from steps import found, take
 
@@ -93,7 +93,7 @@ def main() -> int:
     for package in filter(None, (options.package, options.newer)):
         if not package.is_file():
             parser.error(f"{package} is missing")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    exit_on_signal(1)
     sequences = [
         plan.generate(seed, min(STEPS_PER_SEED, left))
         for seed, left in enumerate(range(options.steps, 0, -STEPS_PER_SEED), options.seed)

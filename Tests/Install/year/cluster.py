@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import TextIO, TypeVar
 
 from api import API, Unanswered
+from Harness.machines import together
 from Harness.waiting import Patience
 from load import Clients
-from machines import Machine, Result, delete, mount, together
+from machines import Machine, Result, delete, mount
 from plan import MASTERS, WORKERS, Kind, Mishap, Step
 
 Value = TypeVar("Value")

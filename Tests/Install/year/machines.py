@@ -2,16 +2,13 @@
 
 import os
 import re
-from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from Harness.commands import attempt, run
+from Harness.machines import as_root, together
 
-Item = TypeVar("Item")
 COMMAND_SECONDS_MAX: int = 900
 
 
@@ -24,11 +21,6 @@ WORK: Path = Path(host('echo "$work"'))
 TAG: str = host('echo "$tag"')
 SHARED: Path = WORK / "shared"
 LAYERS: list[Path] = []  # what a new disk has, with the newest package first
-
-
-def together(action: Callable[[Item], object], items: Iterable[Item]) -> None:
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(action, items))
 
 
 def mount(disk: Path, root: Path) -> None:
@@ -121,8 +113,8 @@ class Machine:
         host('power_off "$1"', self.label)
 
     def run(self, command: str) -> Result:
-        environment = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "timeout", str(COMMAND_SECONDS_MAX)]
-        ended = attempt("nsenter", "-t", self.pid, "-a", *environment, "sh", "-c", command, merged=True)
+        words = ("timeout", COMMAND_SECONDS_MAX, "sh", "-c", command)
+        ended = attempt(*as_root(self.pid, *words, PATH="/usr/sbin:/usr/bin", HOME="/root"), merged=True)
         return Result(ended.returncode == 0, ended.stdout)
 
     def save_disk(self, target: Path) -> None:

@@ -8,8 +8,9 @@ from pathlib import Path
 import load
 from api import API, CORE
 from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
+from Harness.machines import together
 from laws import require, setting_holds, settle
-from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host, together
+from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
 
 STORE: str = "/var/lib/tern/store"
