@@ -22,6 +22,7 @@ from Harness.devcluster import DevCluster, new_folder
 from Harness.network import entered
 from Harness.processes import cpu_seconds, status
 from Harness.program import exit_on_signal, exit_with
+from Harness.wire import encode
 
 PARTS = ["starts", "together", "services"]
 IMAGE, WORKER = "tern.local/tools:1", "w1"
@@ -38,20 +39,6 @@ def shown(seconds):
     return f"p50 {1e3 * middle:.0f}, p99 {1e3 * most:.0f} ms"
 
 
-def message(*fields):
-    """Protobuf: (number, text or message) pairs, in order."""
-    out = bytearray()
-    for number, value in fields:
-        data = value.encode() if isinstance(value, str) else value
-        for part in (number << 3 | 2, len(data)):
-            while part > 127:
-                out.append(part & 127 | 128)
-                part >>= 7
-            out.append(part)
-        out += data
-    return bytes(out)
-
-
 class Runtime:
     """The worker's containerd, called as a kubelet calls it."""
 
@@ -59,21 +46,21 @@ class Runtime:
         self.channel = grpc.insecure_channel(f"unix:///proc/{pid}/root/run/tern/containerd.sock")
         self.log = f"/var/log/pods/bench-{os.getpid()}"
 
-    def call(self, method, *fields):
-        answer = self.channel.unary_unary(f"/runtime.v1.RuntimeService/{method}")(message(*fields), timeout=TIMEOUT)
+    def call(self, method, request):
+        answer = self.channel.unary_unary(f"/runtime.v1.RuntimeService/{method}")(encode(request), timeout=TIMEOUT)
         return answer[2:2 + answer[1]].decode() if answer else ""  # The first field is an ID below 128 bytes.
 
     def start(self, name):
         """Starts a pod with one container. Returns its ID."""
-        config = message((1, message((1, name), (2, name), (3, "bench"))), (2, name), (3, self.log))
-        pod = self.call("RunPodSandbox", (1, config))
-        container = message((1, message((1, "main"))), (2, message((1, IMAGE))), (11, f"{name}.log"))
-        self.call("StartContainer", (1, self.call("CreateContainer", (1, pod), (2, container), (3, config))))
+        config = {1: {1: name, 2: name, 3: "bench"}, 2: name, 3: self.log}
+        pod = self.call("RunPodSandbox", {1: config})
+        container = {1: {1: "main"}, 2: {1: IMAGE}, 11: f"{name}.log"}
+        self.call("StartContainer", {1: self.call("CreateContainer", {1: pod, 2: container, 3: config})})
         return pod
 
     def remove(self, pod):
-        self.call("StopPodSandbox", (1, pod))
-        self.call("RemovePodSandbox", (1, pod))
+        self.call("StopPodSandbox", {1: pod})
+        self.call("RemovePodSandbox", {1: pod})
 
 
 class Cluster(DevCluster):

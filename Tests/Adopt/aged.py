@@ -2,18 +2,16 @@
 
 import json
 
-
-def varint(value: int) -> bytes:
-    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + varint(value >> 7)
+from Harness.wire import encode
 
 
 def field(number: int, *parts: bytes | str) -> bytes:
     payload = b"".join(part.encode() if isinstance(part, str) else part for part in parts)
-    return varint(number << 3 | 2) + varint(len(payload)) + payload
+    return encode({number: payload})
 
 
 def whole(number: int, value: int) -> bytes:
-    return varint(number << 3) + varint(value)
+    return encode({number: value})
 
 
 def stored(version: str, kind: str, name: str, *body: bytes) -> bytes:

@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
+from Harness.wire import decode, encode
 from tree import JSON, text
-from wire import decode, encode
 
 FOLDER, ROOT = Path(sys.argv[1]), Path("/var/lib/kubelet")
 SCENE = json.loads((FOLDER / "scene").read_text())

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-import wire
+from Harness import wire
 from tree import JSON, get, replaced, text
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"

@@ -7,12 +7,12 @@ import accepted
 import definitions
 import manifests
 import rules
-import wire
 from actions import Action, Subject, Verb, Walk
 from circumstances import Circumstance, circumstances
 from client import Answer
 from commands import commands
 from compare import Outcome, differences
+from Harness import wire
 from normalise import Normaliser
 from plugged import folded
 from servers import LAGGARD

@@ -1,16 +1,15 @@
-"""As much of Protocol Buffers as plugin.py and protobuf.py need."""
+"""As much of Protocol Buffers as the harnesses need."""
 import struct
 from collections.abc import Iterator
 from itertools import islice
-
-from tree import JSON
+from typing import Any
 
 
 def _number(value: int) -> bytes:
     return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + _number(value >> 7)
 
 
-def encode(message: dict[int, JSON]) -> bytes:
+def encode(message: dict[int, Any]) -> bytes:
     """The keys are field numbers. A list is a repeated field, and a dictionary a message."""
     result = b""
     for field, values in message.items():
@@ -26,7 +25,8 @@ def encode(message: dict[int, JSON]) -> bytes:
     return result
 
 
-def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
+def fields(data: bytes) -> Iterator[tuple[int, Any]]:
+    """The number of each field, with an integer or with bytes."""
     rest = iter(data)
 
     def number(first: int) -> int:
@@ -38,9 +38,9 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
         yield tag >> 3, bytes(islice(rest, value)) if tag & 7 else value
 
 
-def decode(data: bytes, shape: dict[str, JSON]) -> JSON:
+def decode(data: bytes, shape: dict[str, Any]) -> Any:
     """`shape` has the fields in the order of their numbers: int, str, list or dict of strings, or another shape."""
-    result: JSON = {}
+    result: Any = {}
     for field, value in fields(data):
         name, kind = list(shape.items())[field - 1]
         if kind is list:
