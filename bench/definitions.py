@@ -9,14 +9,12 @@ after. Then compares a custom kind with ConfigMaps, requests with and without po
 and without validation rules. Needs root or user namespaces, and openssl; leaves nothing behind.
 """
 import base64
-import http.client
 import http.server
 import json
 import random
 import shutil
 import signal
 import ssl
-import subprocess
 import sys
 import tempfile
 import threading
@@ -25,6 +23,7 @@ import zlib
 from pathlib import Path
 
 from Harness.api import PORT, Connection
+from Harness.commands import run
 from Harness.masters import Masters
 from Harness.network import isolate
 from Harness.processes import Processes, status
@@ -234,9 +233,9 @@ class Reviewer(http.server.BaseHTTPRequestHandler):
 
 def webhook(folder):
     """Serves the webhook. Returns its certificate."""
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-                    "-days", "1", "-subj", "/CN=webhook", "-addext", f"subjectAltName=IP:{ADDRESSES[0]}",
-                    "-keyout", f"{folder}/hook.key", "-out", f"{folder}/hook.crt"], check=True, capture_output=True)
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+        "-days", "1", "-subj", "/CN=webhook", "-addext", f"subjectAltName=IP:{ADDRESSES[0]}",
+        "-keyout", f"{folder}/hook.key", "-out", f"{folder}/hook.crt")
     server = http.server.ThreadingHTTPServer((ADDRESSES[0], 8443), Reviewer)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(f"{folder}/hook.crt", f"{folder}/hook.key")

@@ -3,7 +3,6 @@
 When its input ends, it prints the requests' failures, the acknowledged Leases, and the longest time between two.
 """
 
-import http.client
 import itertools
 import json
 import ssl
@@ -11,7 +10,12 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import closing
 
+from Harness.api import PORT, Connection
+from Harness.waiting import UNANSWERED
+
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 user, authority, *addresses = sys.argv[1:]
 tls = ssl.create_default_context(cafile=authority)
 tls.load_cert_chain(user)
@@ -19,35 +23,24 @@ seen = {"requests": 0, "failures": [], "written": [], "gap": 0}
 has_ended = threading.Event()
 
 
-def status(connection: http.client.HTTPConnection, *request: object) -> object:
+def status(connection: Connection, method: str, path: str, body: object = None) -> object:
     try:
-        connection.request(*request)
-        return connection.getresponse().status
-    except (OSError, http.client.HTTPException) as error:
+        with closing(connection):
+            return connection.send(method, path, body).status
+    except UNANSWERED as error:
         return error
-    finally:
-        connection.close()
 
 
 def read(address: str) -> None:
     seen["requests"] += 1
-    if (answer := status(http.client.HTTPConnection(address, 30080, timeout=10), "GET", "/")) != 200:
+    if (answer := status(Connection(address, 30080, None, 10), "GET", "/")) != 200:
         seen["failures"].append(f"{time.strftime('%T')} {address}: {answer}")
 
 
 def write(address: str) -> None:
     global last_write
     name = f"write-{time.time_ns()}"
-    if (
-        status(
-            http.client.HTTPSConnection(address, 6443, timeout=10, context=tls),
-            "POST",
-            "/apis/coordination.k8s.io/v1/namespaces/default/leases",
-            json.dumps({"metadata": {"name": name}}),
-            {"content-type": "application/json"},
-        )
-        == 201
-    ):
+    if status(Connection(address, PORT, tls, 10), "POST", LEASES, {"metadata": {"name": name}}) == 201:
         seen["written"].append(name)
         seen["gap"], last_write = max(seen["gap"], time.monotonic() - last_write), time.monotonic()
 

@@ -4,6 +4,7 @@ import subprocess
 
 from client import Client
 from Harness.api import Credentials
+from Harness.commands import run
 from manners import Manner
 from servers import USER, ControlPlane
 from transports import REQUEST_SECONDS_MAX
@@ -28,10 +29,9 @@ def issue(plane: ControlPlane) -> dict[str, Credentials]:
     authority, issued = plane.client.credentials.authority, {}
     for name, key in KEYS.items():
         files = issued[name] = Credentials(authority, plane.folder / f"{name}.crt", plane.folder / f"{name}.key")
-        subprocess.run(
-            ["openssl", "req", "-x509", "-CA", authority, "-CAkey", plane.folder / plane.authority_key, "-nodes",
-             "-newkey", *key.split(), "-subj", f"/CN={USER}/O=system:masters", "-addext", "basicConstraints=CA:FALSE",
-             "-keyout", files.key, "-out", files.certificate], check=True, capture_output=True)
+        run("openssl", "req", "-x509", "-CA", authority, "-CAkey", plane.folder / plane.authority_key, "-nodes",
+            "-newkey", *key.split(), "-subj", f"/CN={USER}/O=system:masters", "-addext", "basicConstraints=CA:FALSE",
+            "-keyout", files.key, "-out", files.certificate)
     return issued
 
 

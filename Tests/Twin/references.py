@@ -1,8 +1,9 @@
 """The programs of Kubernetes with which Tern is compared: the fetched ones, or others from a folder."""
 import re
-import subprocess
 from functools import cache
 from pathlib import Path
+
+from Harness.commands import attempt
 
 # The minor version of Kubernetes that Tern serves.
 SERVED_MINOR = 36
@@ -24,7 +25,7 @@ def gathered(fetched: Path, chosen: Path | None, empty: Path) -> Path:
 @cache
 def is_older(program: Path) -> bool:
     """Whether it is of an earlier version than the one that Tern serves."""
-    said = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
+    said = attempt(program, "--version").stdout
     if not (version := re.search(r"\bv1\.(\d+)\.", said)):
         raise RuntimeError(f"{program.name} --version names no version of Kubernetes: {said}")
     return int(version[1]) < SERVED_MINOR

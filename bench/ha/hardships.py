@@ -1,10 +1,11 @@
 """Slow disks and far links, which strike all three machines of a control plane alike."""
 
 import contextlib
-import subprocess
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 
+from Harness.processes import Processes
 from planes import ADDRESSES, Plane
 
 SYNC_MILLISECONDS: list[int] = [10, 100, 700, 3000]
@@ -12,23 +13,22 @@ ROUND_TRIP_MILLISECONDS: list[int] = [20, 200]
 
 
 @contextlib.contextmanager
-def running(commands: list[list[str]]) -> Iterator[None]:
-    processes = [subprocess.Popen(command) for command in commands]
+def running(plane: Plane, commands: list[list[str]]) -> Iterator[None]:
+    processes = Processes(plane.folder)
     try:
+        for number, command in enumerate(commands):
+            processes.start(f"hardship-{number}", *command)
         yield
-        if ended := [process.args for process in processes if process.poll() is not None]:
-            raise SystemExit(f"this has ended too early: {ended}")
+        processes.check()
     finally:
-        for process in processes:
-            process.terminate()
-            process.wait()
+        processes.end(signal.SIGTERM)
 
 
 def slow_disks(plane: Plane, milliseconds: int) -> contextlib.AbstractContextManager[None]:
     """A preloaded library would miss etcd, which makes its own system calls."""
     calls = "fsync,fdatasync"
     strace = ["strace", "-qqf", "-o/dev/null", f"-etrace={calls}", f"-einject={calls}:delay_exit={milliseconds}ms"]
-    return running([
+    return running(plane, [
         [*strace, f"-p{process}"] for host in ADDRESSES for process in plane.processes(host)
         if Path(f"/proc/{process}/comm").read_text().strip() in ("tern", "etcd")])
 
@@ -44,7 +44,7 @@ def far_links(plane: Plane, milliseconds: int) -> Iterator[None]:
     for_each_port(
         "ip link add $0-far type veth peer name $0-near; ip link set $0-near up; "
         "echo 1 > /proc/sys/net/ipv4/conf/$0/arp_ignore")
-    with running([[*wire, host, f"{host}-near"] for host in ADDRESSES]):
+    with running(plane, [[*wire, host, f"{host}-near"] for host in ADDRESSES]):
         for_each_port("ip link set $0 nomaster; ip link set $0-far master br0 up")
         plane.settle()
         yield

@@ -14,6 +14,7 @@ from typing import Any
 from Harness import Failure
 from Harness.api import Connection, Credentials, field
 from Harness.network import entered
+from Harness.waiting import UNANSWERED
 from machines import TAG, Machine
 
 Object = dict[str, Any]
@@ -64,7 +65,7 @@ class API:
             yield from response if "watch=" in path else [response.read()]
             if link.sock and "watch=" not in path:
                 IDLE[server, kubeconfig] = (link, time.monotonic())
-        except (OSError, http.client.HTTPException, Failure) as error:
+        except (*UNANSWERED, Failure) as error:
             raise Unanswered(f"{subject}: {error!r}") from error
 
     def call(self, method: str, path: str, body: Object | None = None) -> Object:
@@ -80,7 +81,7 @@ def fetch(machine: Machine, address: str) -> str:
     try:
         with closing(Connection(address, 8080, None, 5)) as link, entered(f"/run/netns/{machine.namespace}"):
             return link.call("GET", "/")[1].decode().strip()
-    except (OSError, http.client.HTTPException) as error:
+    except UNANSWERED as error:
         return repr(error)
 
 

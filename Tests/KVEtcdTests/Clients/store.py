@@ -3,16 +3,17 @@
 Each script takes the same arguments: the program `tern`, and an empty folder.
 """
 import base64
-import http.client
 import json
 import os
 import random
 import signal
 import socket
 import sys
+from contextlib import closing
 from pathlib import Path
 
 from Harness import upstream
+from Harness.api import Connection
 from Harness.processes import Processes
 from Harness.waiting import UNANSWERED, Patience
 
@@ -33,13 +34,9 @@ def free_port():
 
 def ask(port, path, body=None):
     """The status and the JSON of an answer over HTTP."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
-    try:
-        connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body))
-        answer = connection.getresponse()
-        return answer.status, json.load(answer)
-    finally:
-        connection.close()
+    with closing(Connection("127.0.0.1", port, None, 20)) as connection:
+        status, answer = connection.call("GET" if body is None else "POST", path, body)
+        return status, json.loads(answer)
 
 
 def encoded(text):
