@@ -119,10 +119,10 @@ def others(masters, count=600):
     gets, creates = [], []
     for number in range(count):
         start = time.perf_counter()
-        masters.call(number % 3, "GET", "/api/v1/namespaces/default")
+        masters.connections[number % 3].require("GET", "/api/v1/namespaces/default")
         middle = time.perf_counter()
         path = "/api/v1/namespaces/default/configmaps?dryRun=All"
-        masters.call(number % 3, "POST", path, {"metadata": {"name": "x"}, "data": {"a": "b"}})
+        masters.connections[number % 3].require("POST", path, {"metadata": {"name": "x"}, "data": {"a": "b"}})
         gets.append(middle - start)
         creates.append(time.perf_counter() - middle)
     return f"get {shown(gets)}; create {shown(creates)}"

@@ -236,7 +236,6 @@ def cut_power(lab: Lab) -> None:
             story = cut_power_once(lab, seed, RUN if to_tern else "revert")
             wait("all serve", lambda goal=to_tern: require_plane(lab, goal) is None)
         wait("all have the writes", lambda writes=seen: require_writes(lab.machines, writes) is None, 60)
-        assert seen["written"], "no write was acknowledged"
         print(f"  {story}; {len(seen['written'])} writes, at most {seen['gap']:.0f} s apart")
         # Otherwise each swap would take longer than the one before.
         for prefix in [] if to_tern else ["leases/default/write-", "events/"]:

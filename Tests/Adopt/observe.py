@@ -83,6 +83,7 @@ def traffic(lab: Lab) -> Iterator[dict]:
 
 
 def require_writes(machines: list[Machine], seen: dict) -> None:
+    assert seen["written"], "no write was acknowledged"
     for machine in machines:
         path = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
         stored = json.loads(machine.sh(f"kubectl --server https://{machine.address}:6443 get --raw {path}"))["items"]
@@ -113,7 +114,7 @@ def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
         unexpected += [name + path for path in causes or paths if not re.fullmatch(EXPECTED, name + path)]
     equal = sum(objects[name] == now.get(name) for name in objects)
     print(f"  {equal} of {len(objects)} objects are equal; {len(containers)} containers")
-    assert not seen["failures"], seen["failures"]
+    assert seen["requests"] and not seen["failures"], seen["failures"] or "no request was sent"
     assert shop.containers(lab) == containers, shop.containers(lab) ^ containers
     assert not unexpected, "\n".join(unexpected)
     require_no_plain_text(lab)
