@@ -67,6 +67,19 @@ import Testing
         #expect(plan.text.contains("Not now. Solve this first:"))
     }
 
+    @Test func `a cordon, a worker that is off and a master that can be spared block no upgrade`() throws {
+        var plan = try plan((1...5).map { master($0, Self.old) } + [MemberVersion(.worker, "a1", "", Self.old)])
+        let masters = (1...5).map {
+            MasterFacts(name: "m\($0)", host: "", metrics: $0 == 5 ? nil : MetricsText("etcd_server_has_leader 1"))
+        }
+        let ready: JSON = ["conditions": [["type": "Ready", "status": "True"]]]
+        let cordoned: JSON = ["metadata": ["name": "a2"], "spec": ["unschedulable": true], "status": ready]
+        let off: JSON = ["metadata": ["name": "a1"], "status": ["conditions": [["type": "Ready", "status": "Unknown"]]]]
+        plan.diagnose(masters: masters, nodes: [off, cordoned], now: 0)
+        #expect(plan.problems == [])
+        #expect(plan.steps.filter(plan.isDown).map(\.name) == ["m5", "a1"])
+    }
+
     @Test func `a member that is newer than this program forbids the upgrade`() throws {
         let plan = try plan([master(1, "v1.37.0+tern.1"), master(2, Self.old)])
         #expect(plan.problems.first?.trouble?.contains("newer than v1.36.0+tern.1") == true)
@@ -131,7 +144,7 @@ import Testing
         let node: JSON = ["metadata": ["name": "a1"]]
         plan.diagnose(masters: [MasterFacts(name: "m3", host: "10.0.0.3")], nodes: [node], now: 0)
         #expect(plan.text.contains("tern restart m2") && !plan.text.contains("apt-get"))
-        #expect(plan.problems.count == 2 && !plan.text.contains("systemctl"))
+        #expect(plan.problems.map(\.subject) == ["master m3"] && !plan.text.contains("systemctl"))
         #expect(plan.text.contains("tern start a1") && plan.text.contains("tern start m3"))
     }
 

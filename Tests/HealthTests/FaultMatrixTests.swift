@@ -81,6 +81,7 @@ struct FaultMatrixTests {
         .vital("memoryRoomBytes", 1_000_000, "master-memory-low m2"),
         .vital("damaged", ["m3"], "store-damaged cluster"), .vital("isCopy", true, "restored-copy cluster"),
         .vital("isUndecided", true, "store-undecided cluster"), .vital("isInSafeMode", true, "master-safe-mode m2"),
+        .vital("setup", ["build": "a"], "masters-differ cluster"),
         .vital("authorityEnd", 1_705_000_000, "authority-expires cluster")
     ]
     private static let fields: [Fault] = [
@@ -168,8 +169,12 @@ struct FaultMatrixTests {
         #expect(rota.failedTrials.isEmpty)
     }
 
+    /// `TurnTests` has the findings of the turn.
     @Test func `the matrix has a fault for every name`() {
         let names = Set(Self.all.flatMap(\.findings).map { String($0.prefix { $0 != " " }) })
-        #expect(FindingName.allCases.filter { !names.contains($0.rawValue) } == [.verdictMissing])
+        #expect(
+            FindingName.allCases.filter { !names.contains($0.rawValue) } == [
+                .verdictMissing, .plannedWork, .turnOverdue
+            ])
     }
 }

@@ -83,12 +83,13 @@ try_going_back() {
   step "without the command, a machine goes back by itself"
   interrupt red 'restarting' 'tern config set worker/gray --timeout 15s -- --max-pods 33'
   eventually 30 pods_max gray 33; eventually 60 pods_max gray 20
+  on red tern turn resume
 
-  step "of two commands the earlier one stops, and its change is undone"
+  step "of two commands the later one is refused"
   config set masters -- --event-ttl 24h >"$work/earlier.out" 2>&1 &
   eventually 60 grep restarting "$work/earlier.out"
-  on red tern config apply
-  wait $! || true; grep 'has begun' "$work/earlier.out"; config
+  refused 'holds the cluster' on green tern config apply
+  wait $!; config; config unset masters event-ttl
 
   step "a master starts with its flags without a majority"
   for name in red green blue; do on $name systemctl stop tern-master; done
@@ -216,4 +217,4 @@ try_shrinking() {
 
 for part in ${PARTS-found_fleet try_config try_going_back try_offsite try_copy try_wrong_joins try_refusals
   try_removals try_replacements try_shrinking}; do $part; done
-step "everything passed"
+[ "$script" != fleet ] || step "everything passed"

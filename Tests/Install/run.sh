@@ -8,9 +8,9 @@ PATH=$PATH:/usr/sbin:/sbin
 
 [ "$(id -u)" = 0 ] || fail "root is needed to start machines: run it with sudo"
 sh scripts/packages.sh machines
-# survival.sh, plug.sh, fencing.sh, fleet.sh and year.sh say what they do with the machines.
+# survival.sh, plug.sh, fencing.sh, fleet.sh, reboot.sh and year.sh say what they do with the machines.
 case $* in
-  ''|survival|plug|fencing|fleet|year) script=${1:-operate} ;;
+  ''|survival|plug|fencing|fleet|reboot|year) script=${1:-operate} ;;
   *) export KIND=container; exec sh Tests/VM/rows.sh "$@" ;;
 esac
 tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"

@@ -4,12 +4,14 @@
 package enum PendingUpgrade {
     /// Why `master` must not restart; nil if it would run the same program again. `running` is a version with its
     /// commit, and `installed` the line of `tern version`. Each is nil if the master does not tell it.
-    package static func refusal(master: String, running: String?, installed: String?) -> String? {
+    package static func refusal(
+        master: String, role: String = "master", running: String?, installed: String?
+    ) -> String? {
         guard let running, let installed else {
-            return "master \(master) does not tell whether a restart would upgrade it: tern upgrade plan"
+            return "\(role) \(master) does not tell whether a restart would upgrade it: tern upgrade plan"
         }
         if installed == "tern \(running)" || installed.hasPrefix("tern \(running) [") { return nil }
-        return "master \(master) runs tern \(running), and a restart would start \(installed). "
+        return "\(role) \(master) runs tern \(running), and a restart would start \(installed). "
             + "Finish the upgrade first: tern upgrade apply"
     }
 }

@@ -26,6 +26,23 @@ tests:
   - {eval_time: 5m, alertname: TernAtRisk}
   - {eval_time: 5m, alertname: TernFailing}
 
+- name: planned work pages only once it is overdue
+  interval: 30s
+  input_series:
+  - {series: 'up{job="tern-master",instance="m3"}', values: '0x20'}
+  - {series: 'tern_health_finding{job="tern-master",instance="m1",name="planned-work",subject="m3",level="at risk"}', values: '1x10 stale'}
+  - {series: 'tern_planned_work{job="tern-master",instance="m1"}', values: '1x10 0x10'}
+  alert_rule_test:
+  - {eval_time: 5m, alertname: TernMasterDown}
+  - {eval_time: 5m, alertname: TernAtRisk}
+  - eval_time: 9m
+    alertname: TernMasterDown
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-master, instance: m3}
+      exp_annotations:
+        summary: Master m3 does not answer
+        mend: "systemctl restart tern-master there; its log: journalctl -u tern-master"
+
 - name: one of three masters fails
   interval: 30s
   input_series:

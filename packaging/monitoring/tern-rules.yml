@@ -1,4 +1,5 @@
 # Alerts for a Tern cluster. Each names the command that mends it; docs/operate/monitoring.md has them all in a table.
+# Those about an absent machine are quiet while planned work is on time and nothing else is wrong.
 groups:
 - name: tern-verdict
   rules:
@@ -10,7 +11,7 @@ groups:
       summary: "The cluster is failing: {{ $labels.name }} of {{ $labels.subject }}"
       mend: "tern doctor on a master gives the evidence and the remedy"
   - alert: TernAtRisk
-    expr: max by (name, subject) (tern_health_finding{job="tern-master", level="at risk"}) == 1
+    expr: max by (name, subject) (tern_health_finding{job="tern-master", level="at risk"}) == 1 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:
@@ -26,7 +27,7 @@ groups:
       summary: "A majority of the masters does not answer: the cluster refuses writes"
       mend: "start the missing masters (systemctl start tern-master); if their disks are lost: tern restore"
   - alert: TernMasterDown
-    expr: up{job="tern-master"} == 0
+    expr: up{job="tern-master"} == 0 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:
@@ -40,13 +41,13 @@ groups:
       summary: "No master leads: the cluster refuses writes"
       mend: "tern doctor on a master"
   - alert: TernLeaderChangesOften
-    expr: increase(etcd_server_leader_changes_seen_total{job="tern-master"}[15m]) > 5
+    expr: increase(etcd_server_leader_changes_seen_total{job="tern-master"}[15m]) > 5 unless on () max(tern_planned_work{job="tern-master"}) == 1
     labels: {severity: warning}
     annotations:
       summary: "Master {{ $labels.instance }} saw {{ $value | humanize }} changes of the leader in 15 minutes"
       mend: "look for a slow disk, an overloaded machine or a bad network between the masters"
   - alert: TernMastersDisconnected
-    expr: etcd_network_active_peers{job="tern-master"} == 0
+    expr: etcd_network_active_peers{job="tern-master"} == 0 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:
@@ -139,7 +140,7 @@ groups:
 - name: tern-nodes
   rules:
   - alert: TernNodeDown
-    expr: up{job="tern-node"} == 0
+    expr: up{job="tern-node"} == 0 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:
@@ -169,7 +170,7 @@ groups:
 - name: tern-health
   rules:
   - alert: TernMemberTrails
-    expr: scalar(max(etcd_server_proposals_applied_total{job="tern-master"} offset 1m)) > etcd_server_proposals_applied_total{job="tern-master"}
+    expr: scalar(max(etcd_server_proposals_applied_total{job="tern-master"} offset 1m)) > etcd_server_proposals_applied_total{job="tern-master"} unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:
@@ -197,7 +198,7 @@ groups:
       summary: "A loop of master {{ $labels.instance }} makes no progress on an object"
       mend: "tern doctor names the object"
   - alert: TernNodeNotReady
-    expr: min(tern_nodes_not_ready{job="tern-master"}) > 0
+    expr: min(tern_nodes_not_ready{job="tern-master"}) > 0 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
     labels: {severity: warning}
     annotations:

@@ -159,7 +159,7 @@ package final class MasterNode: Sendable {
             returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
             heartbeats: HeartbeatService(
                 controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health,
-            dashboard: dashboard)
+            dashboard: dashboard, turn: TurnDesk(replica, peers))
         http = Self.httpServer(configuration, serving, service, group, logger)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)

@@ -27,7 +27,7 @@ import Synchronization
 struct MasterService: HTTPService {
     private static let prefix = "/tern/"
     /// A client may read these with the right to monitor, or with a role for the path.
-    private static let monitorPaths: Set<String> = [Verdict.mastersPath, HistoryStore.path]
+    private static let monitorPaths: Set<String> = [Verdict.mastersPath, HistoryStore.path, Turn.path]
     let server: APIServer
     let replica: Replica
     /// PEM of the cluster's CA.
@@ -46,6 +46,7 @@ struct MasterService: HTTPService {
     let heartbeats: HeartbeatService
     let health: HealthWatch
     let dashboard: Dashboard
+    let turn: TurnDesk
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -148,6 +149,11 @@ struct MasterService: HTTPService {
         case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
         case ("GET", Verdict.mastersPath): Task { sendJSON(response, 200, await dashboard.masters(own: status())) }
+        case (_, Turn.path):
+            Task {
+                let answer = await turn.answer(request, own: status)
+                sendJSON(response, answer.code, answer.body)
+            }
         case ("GET", HistoryStore.path):
             do throws(StatusError) {
                 sendJSON(response, 200, try HistoryStore(replica).answer(since: request.query("since")))

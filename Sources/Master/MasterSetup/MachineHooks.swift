@@ -2,6 +2,7 @@
 import API
 import KVReplica
 import NetHTTP
+import Operations
 
 package struct MachineHooks: Sendable {
     /// Serves `/tern/machine`: restarts for upgrades, and the faults of drills.
@@ -9,6 +10,8 @@ package struct MachineHooks: Sendable {
     package let cut: PeerCut = PeerCut()
     /// The master is a host of `tern up`, so remedies name the commands of the development cluster.
     package var isDevelopmentHost: Bool = false
+    /// The flags with which the process was started.
+    package var flags: MachineConfig = MachineConfig()
     /// A directory in memory that is emptied when the master ends.
     package var runtimeDirectory: String?
     /// Whether the machine has an address now; nil if that is unknown.

@@ -22,7 +22,11 @@ package enum FindingName: String, CaseIterable, Sendable {
     case linkDown = "link-down"
     case singleMaster = "single-master"
     case twoMasters = "two-masters"
+    case mastersDiffer = "masters-differ"
     case loopStuck = "loop-stuck"
+
+    case plannedWork = "planned-work"
+    case turnOverdue = "turn-overdue"
 
     case storeNearlyFull = "store-nearly-full"
     case storeFull = "store-full"
@@ -56,13 +60,16 @@ package enum FindingName: String, CaseIterable, Sendable {
     case nodeTrialUnknown = "node-trial-unknown"
 
     /// What the subject of a finding names.
-    package enum Area: Sendable { case verdict, leader, masters, master, loop, store, address, backup, authority, node }
+    package enum Area: Sendable {
+        case verdict, leader, masters, master, loop, store, address, backup, authority, node, turn
+    }
 
     package var area: Area {
         switch self {
         case .verdictMissing, .evidenceOld: .verdict
         case .noMajority: .leader
-        case .singleMaster, .twoMasters: .masters
+        case .singleMaster, .twoMasters, .mastersDiffer: .masters
+        case .plannedWork, .turnOverdue: .turn
         case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
             .masterSafeMode,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
@@ -89,6 +96,9 @@ package enum FindingName: String, CaseIterable, Sendable {
         }
     }
 
+    /// Whether the finding is about the cluster as a whole, and so has always the same subject.
+    package var hasOneSubject: Bool { [.masters, .store, .backup, .authority].contains(area) || self == .noNodeReady }
+
     /// One of the reasons why a master does not answer.
     var isSilence: Bool { [.masterDown, .masterAPIBlocked, .masterAPISlow, .twoHistories].contains(self) }
 
@@ -100,14 +110,16 @@ package enum FindingName: String, CaseIterable, Sendable {
 
     /// Nothing is broken: the cluster was set up this way, or gives no verdict yet. `tern doctor` shows such a finding
     /// as a note, which does not change its exit status.
-    package var isNote: Bool { [.singleMaster, .noBackups, .restoredCopy, .verdictMissing].contains(self) }
+    package var isNote: Bool {
+        [.singleMaster, .noBackups, .restoredCopy, .verdictMissing, .plannedWork].contains(self)
+    }
 
     /// One look is enough for a command to report it. The others are common for a moment after a start, so a command
     /// takes them from a master, which knows how long they have lasted.
     var showsAtOneLook: Bool {
         switch self {
         case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
-            .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories:
+            .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node

@@ -271,6 +271,29 @@ extension HealthRules {
         return [Symptom(count == 1 ? .singleMaster : .twoMasters, Self.cluster, text, remedy: remedies.addMaster)]
     }
 
+    /// Another build explains other flags, so it is the only difference then.
+    var differences: [Symptom] {
+        let setups: [(name: String, setup: [String: String])] = answers.compactMap { master, report in
+            report.vitals.map { (master.name, $0.setup) }
+        }
+        let differing = Set(setups.flatMap(\.setup.keys)).filter { part in Set(setups.map { $0.setup[part] }).count > 1
+        }
+        let parts: [String] = differing.contains("build") ? ["build"] : differing.sorted()
+        guard let first = parts.first else { return [] }
+        let groups = Dictionary(grouping: setups) { $0.setup[first] }.values.map {
+            $0.map(\.name).sorted().joined(separator: " and ")
+        }
+        let remedy: String =
+            first == "build"
+            ? "tern upgrade plan"
+            : first.hasPrefix("--")
+                ? "tern config shows the flags, and 'tern config apply' gives them to all; also compare the masters' own settings"
+                : "tern keys"
+        let text =
+            "the masters differ in: \(parts.joined(separator: ", ")) (\(groups.sorted().joined(separator: " against ")))"
+        return [Symptom(.mastersDiffer, Self.cluster, text, remedy: remedy)]
+    }
+
     /// A master whose disk hangs may go on leading or following, but it stores no write.
     private var hungMajority: [Symptom] {
         let voters: [MasterEvidence] = evidence.masters.filter(\.isVoter)

@@ -53,7 +53,9 @@ package struct HealthRules {
 
     package var symptoms: [Symptom] {
         guard evidence.mastersAge <= HealthEvidence.ageMax else { return [old("masters", evidence.mastersAge)] }
-        let parts: [[Symptom]] = [masters, links, store, loops, voters, majority, address, backup, authority, nodes]
+        let parts: [[Symptom]] = [
+            masters, links, store, loops, voters, differences, majority, address, backup, authority, nodes
+        ]
         return parts.flatMap { $0 }
     }
 

@@ -85,6 +85,8 @@ package struct MasterVitals: Hashable, Sendable {
     package var unreached: [String] = []
     package var witnessCount: Int = 0
     package var accepted: AcceptedFindings = AcceptedFindings()
+    /// The build, the keys and the flags that all masters should share, each as a short hash.
+    package var setup: [String: String] = [:]
 
     package init() {}
 
@@ -105,6 +107,7 @@ package struct MasterVitals: Hashable, Sendable {
         unreached = tree["unreached"]?.elements.compactMap(\.string) ?? []
         witnessCount = Int(UInt8(clamping: tree["witnessCount"]?.int ?? 0))
         accepted = AcceptedFindings(entries: tree["accepted"])
+        setup = tree["setup"]?.stringMap ?? [:]
     }
 
     package var tree: JSON {
@@ -115,6 +118,7 @@ package struct MasterVitals: Hashable, Sendable {
         ]
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
+        if !setup.isEmpty { tree["setup"] = JSON(setup) }
         if isCopy { tree["isCopy"] = true }
         if let cluster { (tree["cluster"], tree["revision"]) = (.string(cluster), .int(revision)) }
         if let unready { tree["unready"] = .string(unready) }

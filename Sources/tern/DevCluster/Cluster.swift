@@ -35,7 +35,7 @@ package struct Cluster {
     }
 
     /// Sets up the cluster until its hosts run, and returns the port of the API on 127.0.0.1.
-    func up(_ report: (String) -> Void) throws -> Int {
+    package func up(_ report: (String) -> Void) throws -> Int {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
         }

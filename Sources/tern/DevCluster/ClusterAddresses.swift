@@ -21,12 +21,12 @@ package struct ClusterAddresses: Hashable {
     private init(families: [IPFamily]) { self.families = families }
 
     /// The IP families that this file records; only IPv4 if there is no such file.
-    static func saved(in file: String) -> ClusterAddresses {
+    package static func saved(in file: String) -> ClusterAddresses {
         let text = Result(catching: { try Files.text(file) }).success ?? ""
         return ClusterAddresses(String(text.prefix { $0 != "\n" })) ?? ClusterAddresses(families: [.v4])
     }
 
-    var text: String { families.map(\.rawValue).joined(separator: ",") }
+    package var text: String { families.map(\.rawValue).joined(separator: ",") }
 
     /// Picks the text for each of the cluster's IP families, and joins the texts with commas.
     private func perFamily(_ v4: String, _ v6: String) -> String {
@@ -49,7 +49,7 @@ package struct ClusterAddresses: Hashable {
     private var apiAddress: String { families[0] == .v4 ? "10.96.0.1" : "fd00:10:96::1" }
 
     /// Flags that differ from the defaults, which are those of a cluster with IPv4 alone.
-    var masterFlags: [String] {
+    package var masterFlags: [String] {
         families == [.v4]
             ? []
             : ["--cluster-cidr", podRanges, "--service-cluster-ip-range", serviceRanges, "--cluster-dns", dnsAddresses]

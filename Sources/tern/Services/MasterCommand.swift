@@ -248,13 +248,14 @@ package struct MasterCommand: AsyncParsableCommand {
         }
     }
 
-    private func attachMachine(to configuration: inout MasterConfiguration, _ logger: Logger) {
+    private func attachMachine(to configuration: inout MasterConfiguration, _ logger: Logger) throws {
         let orders: OrderService = OrderService(
             role: .master, name: name, dataDirectory: dataDir,
             authorityFile: "\(configuration.identityDirectory)/ca.crt")
         configuration.machine.control = MachineControl(allowsDrills: drills, orders: orders, logger: logger) {
             [cut = configuration.machine.cut] in cut.begin(seconds: $0)
         }
+        configuration.machine.flags = try MachineConfig(arguments: RunningConfig.arguments)
         configuration.machine.isDevelopmentHost = getenv("TERN_DEVELOPMENT") != nil
         configuration.machine.runtimeDirectory = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) }
         configuration.machine.hasAddress = { address in
@@ -344,7 +345,7 @@ package struct MasterCommand: AsyncParsableCommand {
         let logger = try log.logger("tern.master", buffer: configuration.log)
         try applySettings(to: &configuration, logger)
         try logWarnings(logger)
-        attachMachine(to: &configuration, logger)
+        try attachMachine(to: &configuration, logger)
         let group = Self.makeEventLoops()
         let master = try await Self.start(configuration, group, logger)
         // From here on, SIGTERM and SIGINT stop the master gracefully instead of ending the process at once.

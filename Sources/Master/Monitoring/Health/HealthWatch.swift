@@ -55,6 +55,7 @@ package final class HealthWatch: Sendable {
     private let addressFilter: KubeletAddressFilter
     private let isInSafeMode: Bool
     private let authorityEnd: Double?
+    private let setup: [String: String]
     private let logger: Logger
     private let cgroups: [String] = MemoryRoom.groups(HealthWatch.kernelFile("/proc/self/cgroup") ?? "")
     private let quota: StoreQuota
@@ -75,6 +76,7 @@ package final class HealthWatch: Sendable {
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
         addressFilter = KubeletAddressFilter(configuration)
         isInSafeMode = configuration.isInSafeMode
+        setup = try configuration.sharedSetup()
         authorityEnd = try [identity.clusterCA, identity.storeCA, identity.frontProxyCA].map {
             Double(try ClientCertificate(pem: $0.ownPEM).notAfter)
         }.min()
@@ -99,10 +101,12 @@ package final class HealthWatch: Sendable {
     // MARK: For readers
 
     package var verdict: Verdict {
-        let accepted: AcceptedFindings = accepted
+        let (now, turn): (HealthTime, Turn?) = (Self.now, TurnDesk.stored(in: replica).turn)
+        let accepted: AcceptedFindings = accepted.inForce(at: now.wall)
         return state.withLock { state in
             let findings: Verdict =
-                state.judgement?.verdict(at: Self.now) ?? .missing("this master has just started", since: createdAt)
+                (state.judgement?.verdict(at: now) ?? .missing("this master has just started", since: createdAt))
+                .during(turn, now: now.wall)
             if let shown = state.shown, shown.findings == findings, shown.accepted == accepted { return shown.verdict }
             let verdict: Verdict = findings.accepting(accepted)
             state.shown = (findings, accepted, verdict)
@@ -130,6 +134,7 @@ package final class HealthWatch: Sendable {
         vitals.unready = notServing ?? lag(status)
         (vitals.isInSafeMode, vitals.authorityEnd, vitals.accepted) = (isInSafeMode, authorityEnd, accepted)
         (vitals.syncSeconds, vitals.isDiskLow) = (status.syncSeconds, status.isDiskLow)
+        vitals.setup = setup
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
         vitals.quotaBytes = Int64(replica.configuration.stateBytesMax)
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
@@ -284,10 +289,13 @@ package final class HealthWatch: Sendable {
         let findings: MetricFamily = registry.gauge(
             "tern_health_finding", help: "1 for each finding that is not accepted.",
             labels: ["name", "subject", "level"])
+        let planned: MetricFamily = registry.gauge(
+            "tern_planned_work", help: "1 while planned work is on time, and explains all that is wrong.")
         let exported = Mutex<Set<[String]>>([])
         registry.onCollect { [weak self] in
             guard let verdict = self?.verdict else { return }
             level.set(Double(verdict.level.rank))
+            planned.set(verdict.isOnlyPlanned ? 1 : 0)
             let series: Set<[String]> = Set(
                 verdict.findings.filter { !$0.isAccepted }.map { [$0.name, $0.subject, $0.level.rawValue] })
             // Another scrape may be running, so only the series that have ended are removed.

@@ -34,7 +34,9 @@ extension Diagnosis {
             + nodes.filter { !troubled.contains("node \($0.name)") }.map { (node: JSON) -> Finding in
                 let subject: String = "node \(node.name)"
                 guard node["spec", "unschedulable"]?.bool == true else { return Finding(subject) }
-                return Finding(subject, "it takes no new pods", remedy: "kubectl uncordon \(node.name)")
+                var cordon = Finding(subject, "it takes no new pods", remedy: "kubectl uncordon \(node.name)")
+                (cordon.isDeliberate, cordon.allowsUpgrade) = (true, true)
+                return cordon
             }
     }
 }
@@ -58,12 +60,13 @@ extension Finding {
             case .backup: "offsite backup"
             case .authority: "cluster's authority"
             case .verdict: "verdict"
+            case .turn: "turn"
             case .loop: finding.part
             case nil: finding.subject
             }
         let isTrouble: Bool = !finding.isAccepted && name?.isNote != true
         self.init(subject, isTrouble ? finding.evidence : nil, remedy: finding.remedy)
-        allowsUpgrade = Self.upgradable.contains { $0 == name }
+        allowsUpgrade = Self.upgradable.contains { $0 == name } || name?.area == .node
         health = finding
     }
 }

@@ -12,6 +12,8 @@ package struct Finding: Hashable, Sendable {
     package var remedy: String?
     /// Whether an upgrade may proceed despite this problem.
     package var allowsUpgrade = false
+    /// An operator has chosen this state, so it keeps no planned work from going on.
+    package var isDeliberate: Bool = false
     /// The finding of the verdict that this one shows. If it is accepted or only a note, there is no `trouble`.
     package var health: HealthFinding?
 

@@ -63,6 +63,28 @@ package struct ClusterSettings: Hashable, Sendable {
     /// The flags that need not be the same on all workers.
     private static let overridableFlagNames: Set<String> = ["seccomp-default", "pod-max-pids"]
 
+    /// The flags in which masters may differ.
+    private static let ownMasterFlagNames: Set<String> = [
+        "name", "data-dir", "pki-dir", "advertise-address", "bind-address", "initial-cluster", "initial-cluster-state",
+        "log-level", "worker", "worker-options", "safe-mode", "drills", "quota-backend-bytes",
+        "accept-unreadable-values",
+        "tracing-endpoint", "tracing-sampling-ratio"
+    ]
+
+    /// The flags that all masters should share, each with its value. These settings replace the flags that they come
+    /// from, because a joining master spells out their defaults. A path may differ, so only its presence counts.
+    package func sharedFlags(beside given: MachineConfig) -> [String: String] {
+        let known = Self.ownMasterFlagNames.union(Self.flagFields.map(\.0))
+        var flags: [String: String] = [:]
+        for flag in given.flags where !known.contains(flag.name) {
+            flags["--\(flag.name)", default: ""] += flag.value?.hasPrefix("/") == true ? "/" : flag.argument
+        }
+        for (name, path) in Self.flagFields where self[keyPath: path] != ClusterSettings()[keyPath: path] {
+            flags["--\(name)"] = self[keyPath: path]
+        }
+        return flags
+    }
+
     /// Parses a master's settings. Fields that a master of another version does not send get their defaults.
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []

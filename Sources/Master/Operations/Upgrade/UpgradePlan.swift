@@ -1,6 +1,7 @@
 // The logic of `tern upgrade plan`: the problems that block an upgrade to this binary's version, the order of the
 // restarts, and their commands. It stores no progress: the members' versions show what is left. No I/O.
 import API
+import Health
 
 /// A member of the cluster with the version of its program.
 package struct MemberVersion: Hashable, Sendable {
@@ -40,6 +41,17 @@ package struct MemberVersion: Hashable, Sendable {
         let addresses = node["status", "addresses"]?.elements ?? []
         let address = addresses.first { $0["type"]?.string == "InternalIP" }?["address"]?.string
         self.init(.worker, node.name, address ?? "", node["status", "nodeInfo", "kubeletVersion"]?.string)
+    }
+}
+
+extension [MemberVersion] {
+    /// The order of every rollout: urgent members, the masters with the leader last, so that leadership moves once, and
+    /// then the workers.
+    package func inRestartOrder(isUrgent: (MemberVersion) -> Bool = { _ in false }) -> [MemberVersion] {
+        func rank(_ member: MemberVersion) -> Int {
+            isUrgent(member) ? 0 : member.role == .worker ? 3 : member.isLeader ? 2 : 1
+        }
+        return sorted { (rank($0), $0.name) < (rank($1), $1.name) }
     }
 }
 
@@ -110,13 +122,33 @@ package struct UpgradePlan: Sendable {
     /// The members that do not run the new program yet, in the order of their restarts: masters first, the leader as
     /// the last one of them, so that leadership moves once.
     package var steps: [MemberVersion] {
-        func rank(_ member: MemberVersion) -> Int { member.role == .worker ? 2 : member.isLeader ? 1 : 0 }
-        return members.filter { !runsTarget($0) }.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
+        members.filter { !runsTarget($0) }.inRestartOrder()
+    }
+
+    /// Whether a member is off, so that it cannot be asked to restart.
+    package func isDown(_ member: MemberVersion) -> Bool {
+        let name = (member.role == .master ? FindingName.masterDown : .nodeDown).rawValue
+        return findings.contains { $0.health?.name == name && $0.health?.subject == member.name }
+    }
+
+    /// The trouble of a master blocks the upgrade only if another one cannot be spared beside it.
+    private func blocks(_ finding: Finding) -> Bool {
+        guard finding.trouble != nil, !finding.allowsUpgrade else { return false }
+        guard finding.subject.hasPrefix("master ") else { return true }
+        let troubled = Set(findings.filter { $0.trouble != nil && !$0.allowsUpgrade }.map(\.subject))
+        let masters = members.filter { $0.role == .master }.map { ($0.name, !troubled.contains("master \($0.name)")) }
+        return steps.contains { step in
+            if case .no = Spare(without: step.name, voters: Dictionary(masters) { $0 && $1 }) {
+                step.role == .master
+            } else {
+                false
+            }
+        }
     }
 
     /// The problems that must be solved before the next member is restarted.
     package var problems: [Finding] {
-        var result = findings.filter { $0.trouble != nil && !$0.allowsUpgrade }
+        var result = findings.filter(blocks)
         for member in members {
             guard let version = member.version, isNewer(member) else { continue }
             let newer = Self.name(version, member.build)
@@ -154,6 +186,11 @@ package struct UpgradePlan: Sendable {
         var lines = ["Upgrade to \(Self.name(target, targetBuild)), the version of this program", ""]
         lines += table
         if let uncertaintyWarning { lines += ["", uncertaintyWarning] }
+        for finding in findings where finding.trouble != nil && !finding.isDeliberate && !blocks(finding) {
+            lines +=
+                ["", "Note: \(finding.subject): \(finding.trouble ?? "")"]
+                + (finding.remedy.map { ["      -> \($0)"] } ?? [])
+        }
         let problems = problems
         if !problems.isEmpty {
             lines += ["", "Not now. Solve this first:"]

@@ -29,11 +29,6 @@ package struct ConfigStanding: Hashable, Sendable {
     /// The members to restart. One on trial is first, or its time could end while another is down. The leader is the
     /// last master, so that leadership moves once.
     package static func restarts(_ states: [MemberVersion: State]) -> [MemberVersion] {
-        func rank(_ member: MemberVersion) -> Int {
-            states[member] == .onTrial ? 0 : member.role == .worker ? 3 : member.isLeader ? 2 : 1
-        }
-        return states.filter { [.differs, .onTrial].contains($0.value) }.keys.sorted {
-            (rank($0), $0.name) < (rank($1), $1.name)
-        }
+        Array(states.filter { [.differs, .onTrial].contains($0.value) }.keys).inRestartOrder { states[$0] == .onTrial }
     }
 }

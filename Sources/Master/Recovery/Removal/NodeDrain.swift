@@ -1,4 +1,4 @@
-// Moves the pods off a node that is to be removed. Evictions respect disruption budgets. A drain that fails leaves the
+// Moves the pods off a node that is to be removed or rebooted. Evictions respect disruption budgets. A drain that fails leaves the
 // node as schedulable as it was.
 import API
 import Objects
@@ -62,7 +62,7 @@ package struct NodeDrain: Sendable {
             if waiting.isEmpty { return }
             guard .now < deadline else {
                 throw Timeout(
-                    description: "\(node.name) stays in the cluster, because pods did not leave it within \(seconds) s:"
+                    description: "\(node.name) stays as it is, because pods did not leave it within \(seconds) s:"
                         + waiting.joined())
             }
             try await Task.sleep(for: .seconds(1))

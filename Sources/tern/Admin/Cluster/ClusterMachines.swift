@@ -2,6 +2,7 @@
 // `MachineControl`, and tells whether the cluster is whole.
 import API
 import APIClient
+import Drill
 import Machine
 import NIOCore
 import NetHTTP
@@ -14,11 +15,9 @@ struct ClusterMachines {
     let identity: String
     let connection: ClusterConnection
     let environment: RunEnvironment
-    /// An upgrade may go on with two masters or a slow disk, and a drill may not.
-    let isUpgrade: Bool
 
-    init(_ target: ClusterTarget, isUpgrade: Bool) async throws {
-        (identity, environment, self.isUpgrade) = (try target.identity(), target.environment, isUpgrade)
+    init(_ target: ClusterTarget) async throws {
+        (identity, environment) = (try target.identity(), target.environment)
         connection = try await target.connect()
     }
 
@@ -55,36 +54,61 @@ struct ClusterMachines {
         return try JSON.parse(Array(response.body.readableBytesView))
     }
 
-    /// Returns nil once the cluster is whole, or its trouble after `seconds`. A `restarted` member must by then run
-    /// another process than the one with this `start`.
-    func waitUntilWhole(seconds: Int, restarted: (member: MemberVersion, start: JSON?)? = nil) async throws -> String? {
+    /// The masters by name, and then Tern's workers. A member that is off is marked as silent.
+    func members() async throws -> [MemberVersion] {
+        let masters = try await connection.masterFacts(identity: identity).sorted { $0.name < $1.name }.map { facts in
+            var member = MemberVersion(master: facts, isLeader: facts.status["role"] == "leader")
+            member.isSilent = facts.metrics == nil
+            return member
+        }
+        return try await masters
+            + nodes().filter { !$0.isStockNode }.map { node in
+                var member = MemberVersion(node: node)
+                member.isSilent = Diagnosis.isSilent(node)
+                return member
+            }
+    }
+
+    func nodes() async throws -> [JSON] {
+        try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+    }
+
+    /// What is wrong with masters and nodes, by one look. A state that an operator has chosen is no trouble.
+    func troubles() async throws -> [Finding] {
+        troubles(try await connection.masterFacts(identity: identity), try await nodes())
+    }
+
+    func troubles(_ masters: [MasterFacts], _ nodes: [JSON]) -> [Finding] {
+        (Diagnosis.masters(masters, now: Timestamp.nowSeconds(), at: environment)
+            + Diagnosis.nodes(nodes, at: environment))
+            .filter { $0.trouble != nil && !$0.isDeliberate }
+    }
+
+    /// Returns nil once no trouble `counts`, or the first one after `seconds`.
+    func waitUntilWhole(seconds: Int, counting counts: (Finding) -> Bool = { _ in true }) async throws -> String? {
         var trouble: String?
         _ = try await Wait(seconds: seconds, every: .milliseconds(500)).showing("the cluster is whole").until {
-            do {
-                if let (member, start) = restarted, try await facts(of: member)?["start"] == start {
-                    trouble = "\(member.name) has not restarted"
-                } else {
-                    trouble = try await self.trouble()
-                }
-            } catch { trouble = "\(error)" }
+            do { trouble = try await troubles().first(where: counts)?.line } catch { trouble = "\(error)" }
             return trouble == nil
         }
         return trouble
     }
 
-    private func trouble() async throws -> String? {
-        let masters: [MasterFacts] = try await connection.masterFacts(identity: identity)
-        let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        return trouble(masters, nodes)
+    /// Throws if a restart would start another program than the one that runs, and so carry out an upgrade unasked.
+    func requireNoUpgrade(of member: MemberVersion) async throws {
+        // A build that cannot be asked is not restarted either.
+        guard let facts = try await Repetition.answer({ try await facts(of: member, withInstalled: true) }) else {
+            return
+        }
+        let running = facts["running"]?.string ?? member.version.map { UpgradePlan.name($0, member.build) }
+        if let refusal = PendingUpgrade.refusal(
+            master: member.name, role: member.role.rawValue, running: running, installed: facts["installed"]?.string)
+        {
+            throw CommandFailure(refusal)
+        }
     }
+}
 
-    /// Why a cluster with these masters and nodes is not whole; nil if it is.
-    func trouble(_ masters: [MasterFacts], _ nodes: [JSON]) -> String? {
-        let findings: [Finding] =
-            Diagnosis.masters(masters, now: Timestamp.nowSeconds(), at: environment)
-            + Diagnosis.nodes(nodes, at: environment)
-        return findings.lazy.filter { !(isUpgrade && $0.allowsUpgrade) }.compactMap { found in
-            found.trouble.map { "\(found.subject): \($0)" }
-        }.first
-    }
+extension Finding {
+    package var line: String { "\(subject): \(trouble ?? "")" }
 }

@@ -2,6 +2,8 @@
 // it has only such that work, and a failed or interrupted change can go back to them.
 import API
 import APIClient
+import Drill
+import Health
 import Machine
 import Operations
 import Polling
@@ -9,9 +11,6 @@ import Program
 import Recovery
 
 package struct ConfigRollout {
-    private struct Superseded: Error, CustomStringConvertible {
-        let description: String = "another 'tern config' has begun, so this one stops. Its change is not stored"
-    }
 
     /// A trial lasts so much longer than the command waits, so that a late confirmation still arrives.
     private static let trialMarginSeconds: Int = 10
@@ -23,19 +22,10 @@ package struct ConfigRollout {
     /// A machine may take `seconds` to come back.
     package init(_ target: ClusterTarget, seconds: Int) async throws {
         self.seconds = seconds
-        machines = try await ClusterMachines(target, isUpgrade: true)
+        machines = try await ClusterMachines(target)
         // An interrupted command may have left this master starting.
         _ = try await machines.connection.waitUntilReady(seconds: min(seconds, 20))
         store = try await ConfigStore(machines.connection, identity: machines.identity)
-    }
-
-    package func members() async throws -> [MemberVersion] {
-        let masters: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
-        let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        return masters.sorted { $0.name < $1.name }.map {
-            MemberVersion(master: $0, isLeader: $0.status["role"] == "leader")
-        }
-            + nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) }
     }
 
     @discardableResult
@@ -64,7 +54,7 @@ package struct ConfigRollout {
         }
         lines.append("")
         var isSettled = true
-        for member in try await members() {
+        for member in try await machines.members() {
             var entry: JSON = ["scope": .string("\(member.scope)")]
             do {
                 let standing = try await send(.compareConfig, stored, to: member)
@@ -88,71 +78,140 @@ package struct ConfigRollout {
 
     package func set(_ change: MachineConfig, in scope: ClusterConfig.Scope) async throws {
         // Flags that no machine has tried would first fail on one that joins.
-        guard try await members().contains(where: { [$0.scope, .init($0.scope.role)].contains(scope) }) else {
+        guard try await machines.members().contains(where: { [$0.scope, .init($0.scope.role)].contains(scope) }) else {
             throw CommandFailure("nothing was changed: the cluster has no \(scope)")
         }
-        try await run { try $0.set(change, in: scope) }
+        try await run("tern config set \(scope)") { try $0.set(change, in: scope) }
     }
 
     /// A flag that the cluster does not keep is named, and is no failure.
     package func unset(_ names: Set<String>, in scope: ClusterConfig.Scope) async throws {
         let kept = try await store.read().scopes[scope]?.names ?? []
         for name in names.subtracting(kept).sorted() { printLine("The cluster keeps no --\(name) for \(scope).") }
-        if !names.isDisjoint(with: kept) { try await run { $0.unset(names, in: scope) } }
+        if !names.isDisjoint(with: kept) { try await run("tern config unset \(scope)") { $0.unset(names, in: scope) } }
     }
 
     /// Gives every machine the stored flags.
-    package func apply() async throws { try await run { _ in } }
+    package func apply() async throws { try await run("tern config apply") { _ in } }
 
-    private func run(_ change: (inout ClusterConfig) throws -> Void) async throws {
-        // A change that is refused must not stop another command.
-        var wanted: ClusterConfig = try await store.read()
+    private func run(_ reason: String, _ change: (inout ClusterConfig) throws -> Void) async throws {
+        // A change that is refused takes no turn.
+        var wanted = try await store.read()
         try change(&wanted)
-        try await store.claim()
-        let stored: ClusterConfig = try await store.read()
-        wanted = stored
-        try change(&wanted)
-        let steps: [MemberVersion]
-        do { steps = try await check(wanted) } catch { throw CommandFailure("nothing was changed: \(error)") }
-        var touched: [MemberVersion] = []
-        do {
-            for member in steps {
-                touched.append(member)
-                try await restart(member, with: wanted, needsWholeCluster: true)
+        let outcome = try await machines.holdTurn(.flags, reason: reason) { rollout in
+            // The interrupted command may have left a member starting.
+            if rollout.hasTakenOver { _ = try await machines.waitUntilWhole(seconds: min(seconds, 20)) }
+            let stored = try await store.read()
+            wanted = stored
+            try change(&wanted)
+            var trials: Trials
+            do { trials = try await check(wanted, from: stored) } catch {
+                throw CommandFailure("nothing was changed: \(error)")
             }
-            try await requireClaim()
-        } catch let error as Superseded { throw error } catch {
-            printError("\(error)")
-            throw await goBack(touched, to: stored)
+            do { try await rollout.run(&trials) } catch TurnRequest.Refusal.lost {
+                throw TurnRequest.Refusal.lost
+            } catch {
+                guard !trials.touched.isEmpty else { throw CommandFailure("nothing was changed: \(error)") }
+                printError("\(error)")
+                throw await goBack(trials.touched, to: stored, rollout)
+            }
+            try await store.update { current in
+                try await rollout.confirm()
+                current.applyChange(from: stored, to: wanted)
+            }
+            return trials
         }
-        try await store.update { current in
-            try await requireClaim()
-            current.applyChange(from: stored, to: wanted)
-        }
-        printLine("The flags are stored and in force; \(steps.count) of the services had to restart.")
+        let restarts = "\(outcome.touched.count) of the services had to restart"
+        guard !outcome.absent.isEmpty else { return printLine("The flags are stored and in force; \(restarts).") }
+        throw CommandFailure(
+            "the flags are stored, and \(restarts). These are off, and may lack them: \(outcome.absent.joined(separator: ", ")). When they are back: tern config apply"
+        )
     }
 
-    /// Has each machine check its flags, and returns those that must restart.
-    private func check(_ wanted: ClusterConfig) async throws -> [MemberVersion] {
-        if let trouble = try await machines.waitUntilWhole(seconds: min(seconds, 20)) { throw CommandFailure(trouble) }
-        var states: [MemberVersion: ConfigStanding.State] = [:]
-        for member in try await members() {
-            let standing: ConfigStanding = try await retrying(seconds: min(seconds, 20)) {
-                try await send(.compareConfig, wanted, to: member)
+    /// Lets each member try the flags, and confirms them once it works.
+    private struct Trials: RolloutOperation {
+        let flags: ConfigRollout
+        let config: ClusterConfig
+        var states: [MemberVersion: ConfigStanding.State]
+        /// New trouble of any machine may come from new flags, but must not keep the former ones from coming back.
+        var watchesAll: Bool = true
+        /// The scopes of the members that are off.
+        var absent: [String] = []
+        var touched: [MemberVersion] = []
+        var proof: MemberReturn?
+
+        func pending() async throws -> [MemberVersion] {
+            let waiting = ConfigStanding.restarts(states).filter { member in
+                !touched.contains { $0.scope == member.scope }
             }
-            states[member] = standing.state
-            if let note = Self.note(standing, member) { printError("warning: \(member.scope): \(note)") }
-            guard standing.state == .unmanaged, !wanted.config(of: member.scope.role, member.name).flags.isEmpty else {
+            guard waiting.count(where: { $0.role == .master }) > 1 else { return waiting }
+            let leader = try await Repetition.answer {
+                try await flags.machines.connection.fetchJSON("/tern/status", "its leader")
+            }["leader"]
+            let onTrial = Set(states.filter { $0.value == .onTrial }.keys.map(\.scope))
+            return waiting.map { member in
+                var member = member
+                member.isLeader = leader?.string == member.name
+                return member
+            }.inRestartOrder { onTrial.contains($0.scope) }
+        }
+
+        mutating func act(on member: MemberVersion) async throws {
+            proof = try await MemberReturn(member, flags.machines)
+            touched.append(member)
+            try await flags.send(.tryConfig, config, to: member)
+            printLine("restarting \(member.scope)")
+        }
+
+        func prove(_ member: MemberVersion) async throws {
+            let advice = "On \(member.host), see journalctl -u \(MachineServices.unit(member.scope.role))"
+            do {
+                try await proof?.wait(seconds: flags.seconds, watchesAll: watchesAll) {
+                    guard try await flags.send(.compareConfig, config, to: member).state != .onTrial else { return }
+                    throw Rollout.Unchanged(description: "\(member.scope) has ended with the new flags. \(advice)")
+                }
+            } catch let error as Rollout.Unchanged { throw error } catch {
+                throw CommandFailure("\(member.scope) is not back after \(flags.seconds) s: \(error). \(advice)")
+            }
+            try await flags.send(.keepConfig, config, to: member)
+        }
+    }
+
+    /// Has each machine check its flags. A change that no machine would take is refused.
+    private func check(_ wanted: ClusterConfig, from stored: ClusterConfig) async throws -> Trials {
+        var trials = Trials(flags: self, config: wanted, states: [:])
+        var (taken, overridden): (Set<String>, [String: String]) = ([], [:])
+        for member in try await Repetition.answer({ try await machines.members() }) {
+            let (new, old) = (
+                wanted.config(of: member.scope.role, member.name), stored.config(of: member.scope.role, member.name)
+            )
+            guard !member.isSilent else {
+                if new != old || wanted == stored { trials.absent.append("\(member.scope)") }
                 continue
             }
-            let reason: String =
-                "\(member.scope) takes no flags: it runs an earlier build, or not as the package's service"
+            let standing = try await Wait(seconds: min(seconds, 20), every: .seconds(1)).insist {
+                try await send(.compareConfig, wanted, to: member)
+            }
+            trials.states[member] = standing.state
+            for name in new.flags.filter({ !old.flags.contains($0) }).map(\.name) {
+                if standing.overridden.contains(name) {
+                    overridden[name] = "/etc/tern/\(member.role.rawValue).env"
+                } else {
+                    taken.insert(name)
+                }
+            }
+            if let note = Self.note(standing, member) { printError("warning: \(member.scope): \(note)") }
+            guard standing.state == .unmanaged, !new.flags.isEmpty else { continue }
+            let reason = "\(member.scope) takes no flags: it runs an earlier build, or not as the package's service"
             guard member.role == .worker else { throw CommandFailure(reason) }
             printError("warning: \(reason)")
         }
-        let steps: [MemberVersion] = ConfigStanding.restarts(states)
-        for member in steps { try await send(.checkConfig, wanted, to: member) }
-        return steps
+        if taken.isEmpty, let (name, file) = overridden.min(by: { $0.key < $1.key }) {
+            throw CommandFailure(
+                "--\(name) would have no effect, because each machine has it in \(file). Change or remove it there")
+        }
+        for member in ConfigStanding.restarts(trials.states) { try await send(.checkConfig, wanted, to: member) }
+        return trials
     }
 
     static func note(_ standing: ConfigStanding, _ member: MemberVersion) -> String? {
@@ -161,73 +220,35 @@ package struct ConfigRollout {
         return "its /etc/tern/\(member.role.rawValue).env wins for \(flags)"
     }
 
-    /// Lets the member try the flags, and confirms them once it works.
-    private func restart(_ member: MemberVersion, with config: ClusterConfig, needsWholeCluster: Bool) async throws {
-        try await requireClaim()
-        let former: JSON? = try await machines.facts(of: member)?["start"]
-        try await send(.tryConfig, config, to: member)
-        printLine("restarting \(member.scope)")
-        var reports: WorkerReports = WorkerReports()
-        let advice: String = "On \(member.host), see journalctl -u \(MachineServices.unit(member.scope.role))"
-        let isOnTrial: Bool
-        do {
-            isOnTrial = try await retrying(seconds: seconds) {
-                guard try await machines.facts(of: member)?["start"] != former else {
-                    throw CommandFailure("it has not restarted")
-                }
-                guard try await send(.compareConfig, config, to: member).state == .onTrial else { return false }
-                if member.role == .worker {
-                    reports.add(try await machines.connection.client.reportTimes(of: member.name))
-                    guard reports.areFromNewProcess else { throw CommandFailure("it does not report to the masters") }
-                }
-                try await requireReady(wholeCluster: needsWholeCluster)
-                return true
-            }
-        } catch { throw CommandFailure("\(member.scope) is not back after \(seconds) s: \(error). \(advice)") }
-        guard isOnTrial else { throw CommandFailure("\(member.scope) has ended with the new flags. \(advice)") }
-        try await requireClaim()
-        try await send(.keepConfig, config, to: member)
-    }
-
     /// Returns the error that ends the command. The member that failed is first, because it may be down.
-    private func goBack(_ touched: [MemberVersion], to stored: ClusterConfig) async -> CommandFailure {
+    private func goBack(
+        _ touched: [MemberVersion], to stored: ClusterConfig, _ rollout: Rollout
+    ) async -> CommandFailure {
         printLine("going back to the stored flags")
         var failures: [String] = []
         for member in touched.reversed() {
             do {
-                let state: ConfigStanding.State = try await retrying(seconds: seconds + 2 * Self.trialMarginSeconds) {
-                    let state: ConfigStanding.State = try await send(.compareConfig, stored, to: member).state
+                let wait = Wait(seconds: seconds + 2 * Self.trialMarginSeconds, every: .seconds(1)).showing(
+                    "the trial of \(member.scope) has ended")
+                let state: ConfigStanding.State = try await wait.insist {
+                    let state = try await send(.compareConfig, stored, to: member).state
                     guard state != .onTrial else { throw CommandFailure("its trial has not ended") }
-                    try await requireReady(wholeCluster: false)
                     return state
                 }
-                // The new flags may be the reason why nodes are not ready.
-                if state == .differs { try await restart(member, with: stored, needsWholeCluster: false) }
+                var trials = Trials(flags: self, config: stored, states: [member: state], watchesAll: false)
+                try await rollout.run(&trials)
             } catch {
                 failures.append("\n  \(member.scope): \(error)")
                 if member.role == .master { break }
             }
         }
+        rollout.leave(unfinished: !failures.isEmpty)
         guard !failures.isEmpty else { return CommandFailure("the change was undone") }
         return CommandFailure(
             "the change is not stored, but machines may still have it:\(failures.joined())\n"
                 + "When all are up: tern config apply")
     }
 
-    private func requireReady(wholeCluster: Bool) async throws {
-        let masters: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
-        if let master = masters.first(where: { $0.metrics == nil || $0.unready != nil }) {
-            throw CommandFailure("the master \(master.name) is not ready")
-        }
-        if wholeCluster, let trouble = try await machines.waitUntilWhole(seconds: 0) { throw CommandFailure(trouble) }
-    }
-
-    private func requireClaim() async throws { guard try await store.isClaimed() else { throw Superseded() } }
-
-    /// Throws the last error once the time is over.
-    private func retrying<Value>(seconds: Int, _ attempt: () async throws -> Value) async throws -> Value {
-        try await Wait(seconds: seconds, every: .seconds(1)).showing("the machine answers as expected").insist(attempt)
-    }
 }
 
 extension MemberVersion {

@@ -6,13 +6,10 @@ import Operations
 import Program
 
 package struct ConfigStore {
-    /// Names the `tern config` that has begun last. Only that one may go on.
-    private static let writerKey: String = "/tern/config/writer"
     private static let attemptsMax: Int = 5
 
     private let client: RESTClient
     private let store: StoreClient
-    private let writer: JSON = .string(String(UInt64.random(in: 0 ... .max), radix: 16))
 
     /// Uses the store of the master that answers on this connection.
     init(_ connection: ClusterConnection, identity: String) async throws {
@@ -31,10 +28,7 @@ package struct ConfigStore {
     /// Changes the stored flags, and begins again if another command has changed them meanwhile.
     func update(_ change: (inout ClusterConfig) async throws -> Void) async throws {
         for _ in 0..<Self.attemptsMax {
-            var seen: [String: JSON?] = [:]
-            for key in [Self.writerKey, ClusterConfig.key] {
-                seen.updateValue(try await store.read(key).value, forKey: key)
-            }
+            let seen: [String: JSON?] = [ClusterConfig.key: try await store.read(ClusterConfig.key).value]
             let old: ClusterConfig = try await opened(seen[ClusterConfig.key].flatMap { $0 })
             var new: ClusterConfig = old
             try await change(&new)
@@ -45,15 +39,6 @@ package struct ConfigStore {
         }
         throw CommandFailure("other commands keep changing the stored flags: repeat this one")
     }
-
-    /// Makes an earlier command stop before its next step. So an interrupted one leaves no lock behind.
-    func claim() async throws {
-        try await store.write(Self.writerKey, writer)
-        // A restart that the earlier command has just sent shows by then.
-        try await Task.sleep(for: .seconds(2))
-    }
-
-    func isClaimed() async throws -> Bool { try await store.read(Self.writerKey).value == writer }
 
     /// For commands that every cluster uses. The store of one that keeps no flags is not asked.
     static func ifUsed(_ connection: ClusterConnection, identity: String) async throws -> ConfigStore? {

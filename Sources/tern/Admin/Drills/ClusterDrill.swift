@@ -4,6 +4,7 @@ import API
 import APIClient
 import ChaosCore
 import Drill
+import Health
 import Identity
 import Logging
 import Machine
@@ -15,6 +16,7 @@ import NetPKI
 import NodeSetup
 import NodeTrials
 import Operations
+import Polling
 import Program
 
 package struct ClusterDrill: Sendable {
@@ -55,7 +57,7 @@ package struct ClusterDrill: Sendable {
 
     /// Throws only before the first fault.
     package func run(on target: ClusterTarget, consent: Consent) async throws -> DrillReport {
-        let machines = try await ClusterMachines(target, isUpgrade: false)
+        let machines = try await ClusterMachines(target)
         let (masters, workers) = try await Repetition.answer { try await members(onceWhole: machines) }
         guard masters.count >= Self.mastersMin else {
             throw CommandFailure("a drill needs three masters: this cluster has \(masters.count), and would stop")
@@ -65,7 +67,7 @@ package struct ClusterDrill: Sendable {
         }
         let faults: [Fault] = try faults(masters, workers, hasAddress: address != nil)
         let places: [Canary.Place] = try await survey(masters + workers, machines)
-        for master in masters { try await requireNoUpgrade(of: master, machines) }
+        for master in masters { try await machines.requireNoUpgrade(of: master) }
         let subject = DrillReport.Subject(
             masters: masters.map { ($0.name, $0.host) },
             authority: try NodeJoin.hash(ofAuthority: machines.connection.authorityPEM),
@@ -74,7 +76,11 @@ package struct ClusterDrill: Sendable {
         try consent.obtain("The drill will, one after the other:\(lines.joined())")
         for probe in probes { try await probe.requireWorking() }
         return try await Signals.cancelling {
-            let (record, steps) = try await perform(faults, masters, places, address, machines)
+            let (record, steps) = try await machines.holdTurn(.drill, reason: "tern drill") { turn in
+                // Each fault ends by a timer, so a drill leaves nothing unfinished.
+                turn.leave(unfinished: false)
+                return try await perform(faults, masters, places, address, machines, turn)
+            }
             return DrillReport(subject, record, steps)
         }
     }
@@ -89,7 +95,7 @@ package struct ClusterDrill: Sendable {
         guard masters.count >= Self.mastersMin else { return (masters, []) }
         let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
         let untold: String? = facts.first { $0.version == nil }.map { "master \($0.name) does not tell its version" }
-        if let trouble = machines.trouble(facts, nodes) ?? untold {
+        if let trouble = machines.troubles(facts, nodes).first?.line ?? untold {
             throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
         }
         return (masters.sorted { $0.name < $1.name }, nodes.filter { !$0.isStockNode }.map { MemberVersion(node: $0) })
@@ -103,13 +109,6 @@ package struct ClusterDrill: Sendable {
 
     private static func program(of master: MemberVersion) -> String? {
         master.version.map { UpgradePlan.name($0, master.build) }
-    }
-
-    private func requireNoUpgrade(of master: MemberVersion, _ machines: ClusterMachines) async throws {
-        let installed: String? = try await facts(of: master, machines, withInstalled: true)?["installed"]?.string
-        let refusal: String? = PendingUpgrade.refusal(
-            master: master.name, running: Self.program(of: master), installed: installed)
-        if let refusal { throw CommandFailure(refusal) }
     }
 
     private func faults(_ masters: [MemberVersion], _ workers: [MemberVersion], hasAddress: Bool) throws -> [Fault] {
@@ -158,7 +157,7 @@ package struct ClusterDrill: Sendable {
 
     private func perform(
         _ faults: [Fault], _ masters: [MemberVersion], _ places: [Canary.Place], _ address: String?,
-        _ machines: ClusterMachines
+        _ machines: ClusterMachines, _ turn: Rollout
     ) async throws -> (RunRecord, [DrillStep]) {
         let tls: ClientTLS = try ClusterIdentity(existing: machines.identity).administratorTLS()
         let shared: AddressClient? = address.map { Self.addressClient($0, port: masters[0].port, tls) }
@@ -178,7 +177,7 @@ package struct ClusterDrill: Sendable {
             if printsSteps { printLine(DrillStep.heading(hasAddress: address != nil, hasProbes: !probes.isEmpty)) }
             for fault in faults {
                 stage = fault.name
-                let step: DrillStep = try await strike(fault, masters, machines, run)
+                let step: DrillStep = try await strike(fault, masters, machines, run, turn)
                 if printsSteps { printLine(step.line) }
                 if step.endsDrill { break }
             }
@@ -192,14 +191,15 @@ package struct ClusterDrill: Sendable {
     }
 
     private func strike(
-        _ fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun
+        _ fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun, _ turn: Rollout
     ) async throws -> DrillStep {
         if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) {
             throw CommandFailure("the cluster could not bear the next fault: \(trouble)")
         }
         let member: MemberVersion = try await target(of: fault, masters, machines, run)
+        try await turn.move(to: member.name, stopsMaster: true)
         // A package may have been installed since the drill began.
-        if fault.restarts { try await requireNoUpgrade(of: member, machines) }
+        if fault.restarts { try await machines.requireNoUpgrade(of: member) }
         let start: JSON? = try await facts(of: member, machines)?["start"]
         return try await run.strike(
             fault.name, member.name, touchesWorkers: member.role == .worker, movesAddress: fault.movesAddress
@@ -211,11 +211,14 @@ package struct ClusterDrill: Sendable {
             }
             try await Task.sleep(for: .milliseconds(1000 * fault.seconds + 300))
         } heal: {
-            if let trouble = try await machines.waitUntilWhole(
-                seconds: Self.healSeconds, restarted: fault.restarts ? (member, start) : nil)
-            {
-                return trouble
+            let hasRestarted = try await Wait(seconds: Self.healSeconds, every: .milliseconds(500)).until {
+                guard fault.restarts else { return true }
+                do { return try await machines.facts(of: member)?["start"] != start } catch {
+                    return false
+                }
             }
+            guard hasRestarted else { return "\(member.name) has not restarted" }
+            if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) { return trouble }
             guard fault.action != nil else { return nil }
             return try await facts(of: member, machines)?["failure"]?.string.map { "the fault did not strike: \($0)" }
         }

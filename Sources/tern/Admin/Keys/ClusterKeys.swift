@@ -3,6 +3,7 @@
 // steps and lists the credentials that the third will invalidate. `finish` does the third.
 import API
 import DevCluster
+import Health
 import Identity
 import Machine
 import Operations
@@ -65,12 +66,24 @@ package struct ClusterKeys {
     package func replace(_ key: ClusterKey, seconds: Int) async throws {
         let rollout = try await KeyRollout(target)
         try await rollout.requireFollowers(of: key)
+        try await holdTurn(rollout, step: "replace", key) { try await replace(key, seconds: seconds, rollout, $0) }
+    }
+
+    private func holdTurn(
+        _ keys: KeyRollout, step: String, _ key: ClusterKey, _ body: (Rollout) async throws -> Void
+    ) async throws {
+        try await keys.requireNoUpgrade()
+        try await keys.machines.holdTurn(
+            .keys, reason: "tern keys \(step) \(key.rawValue)", record: ["step": step, "key": key.rawValue], body)
+    }
+
+    private func replace(_ key: ClusterKey, seconds: Int, _ rollout: KeyRollout, _ turn: Rollout) async throws {
         // Each pass brings masters and nodes up to date with the key files, and then advances the files one stage.
         // The rollout prints each updated master below the heading of the stage.
         while true {
             var files = try Self.files(rollout.directory, key)
             let plan = KeyPlan(key, wanted: try files.facts(key))
-            try await rollout.updateMasters(plan)
+            try await rollout.updateMasters(plan, turn)
             try await rollout.waitForNodes(plan, seconds: seconds)
             // The stages: `settled` has one key; in `prepared` a new key is trusted too; in `signing` it signs.
             switch plan.wanted.stage {
@@ -101,13 +114,15 @@ package struct ClusterKeys {
         try consent.obtain(
             "The masters restart one after the other, and then refuse everything that the old \(key.rawValue) key has signed."
         )
-        try await rollout.updateMasters(plan)
-        try await rollout.waitForNodes(plan, seconds: seconds)
-        if plan.wanted.stage == .signing {
-            printLine("3 of 3: only the new key is trusted by")
-            try files.removeOtherKeys(key)
-            try files.write(rollout.directory)
-            try await rollout.updateMasters(KeyPlan(key, wanted: try files.facts(key)))
+        try await holdTurn(rollout, step: "finish", key) { turn in
+            try await rollout.updateMasters(plan, turn)
+            try await rollout.waitForNodes(plan, seconds: seconds)
+            if plan.wanted.stage == .signing {
+                printLine("3 of 3: only the new key is trusted by")
+                try files.removeOtherKeys(key)
+                try files.write(rollout.directory)
+                try await rollout.updateMasters(KeyPlan(key, wanted: try files.facts(key)), turn)
+            }
         }
         if key == .cluster { try renewKubeconfigs() }
 

@@ -18,7 +18,8 @@ struct KeyRollout {
     /// The identity directory.
     let directory: String
     /// A client for the cluster's API.
-    private let connection: ClusterConnection
+    private var connection: ClusterConnection { machines.connection }
+    let machines: ClusterMachines
 
     struct MasterEndpoint: Hashable {
         var name: String
@@ -27,7 +28,7 @@ struct KeyRollout {
     }
 
     init(_ target: ClusterTarget) async throws {
-        (directory, connection) = (try target.identity(), try await target.connect())
+        (directory, machines) = (try target.identity(), try await ClusterMachines(target))
     }
 
     // MARK: - Masters
@@ -82,15 +83,34 @@ struct KeyRollout {
         return (keys, ready.status == 200)
     }
 
-    /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by
-    /// one. All masters are checked before each restart. `plan` names the key, and the fingerprints that must sign and
-    /// be trusted.
-    func updateMasters(_ plan: KeyPlan) async throws {
-        var updated: Set<String> = []
-        while let master = try await patiently({ try await restartNextMaster(plan, after: updated) }) {
-            try await waitForRestart(master, plan)
-            updated.insert(master.name)
+    /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by one.
+    func updateMasters(_ plan: KeyPlan, _ rollout: Rollout) async throws {
+        var uploads = Uploads(keys: self, plan: plan)
+        try await rollout.run(&uploads)
+    }
+
+    /// Throws if a master's restart would also upgrade it.
+    func requireNoUpgrade() async throws {
+        let masters = try await patiently { try await connection.masterFacts(identity: directory) }
+        for master in masters where master.metrics != nil {
+            try await machines.requireNoUpgrade(of: MemberVersion(master: master, isLeader: false))
         }
+    }
+
+    private struct Uploads: RolloutOperation {
+        let keys: KeyRollout
+        let plan: KeyPlan
+        var next: MasterEndpoint?
+
+        /// The keys of all masters decide which one is next.
+        mutating func pending() async throws -> [MemberVersion] {
+            next = try await keys.patiently { [keys, plan] in try await keys.nextMaster(plan) }
+            return next.map { [MemberVersion(.master, $0.name, $0.server, nil)] } ?? []
+        }
+
+        func act(on member: MemberVersion) async throws { if let next { try await keys.send(plan.key, to: next) } }
+
+        func prove(_ member: MemberVersion) async throws { if let next { try await keys.waitForRestart(next, plan) } }
     }
 
     private struct AbsentMaster: Error, CustomStringConvertible {
@@ -103,8 +123,8 @@ struct KeyRollout {
             .insist(while: { $0 is AbsentMaster || (($0 as? StatusError)?.code ?? 0) >= 500 }, step)
     }
 
-    /// Returns the master that restarts now; nil if all use the plan's keys.
-    private func restartNextMaster(_ plan: KeyPlan, after updated: Set<String>) async throws -> MasterEndpoint? {
+    /// Returns the master that restarts next; nil if all use the plan's keys.
+    private func nextMaster(_ plan: KeyPlan) async throws -> MasterEndpoint? {
         guard try await connection.waitUntilReady(seconds: 0) else {
             throw AbsentMaster(description: "the API is not ready: 'tern doctor' says why")
         }
@@ -115,12 +135,7 @@ struct KeyRollout {
         case .done: return nil
         case .wait(let name): throw AbsentMaster(description: "\(name) is not ready: see its log")
         case .refuse(let reason): throw CommandFailure(reason)
-        case .restart(let name):
-            guard !updated.contains(name), let master = endpoints.first(where: { $0.name == name }) else {
-                throw CommandFailure("the keys of \(name) have changed again: does 'tern keys' run on another master?")
-            }
-            try await send(plan.key, to: master)
-            return master
+        case .restart(let name): return endpoints.first { $0.name == name }
         }
     }
 

@@ -10,7 +10,7 @@ import Recovery
 extension ClusterTarget {
     package func replacement(of name: String) async throws -> CommandReport {
         try requireMachines("'tern replace'", instead: "'tern start \(name)' brings a host back")
-        let cluster = try await ClusterMachines(self, isUpgrade: true)
+        let cluster = try await ClusterMachines(self)
         let roster: ClusterRoster = try await cluster.roster()
         try roster.requireLost(name)
         let (master, node): (ClusterRoster.Master?, JSON?) = (roster.master(name), roster.node(name))

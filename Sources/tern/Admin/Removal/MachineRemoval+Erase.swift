@@ -48,7 +48,7 @@ extension MachineRemoval {
     }
 
     func stopServices(_ machine: MachineServices) throws {
-        let units: [String] = ["tern-backup.timer"] + Self.roles.map(MachineServices.unit)
+        let units: [String] = ["tern-backup.timer", "tern-reboot.timer"] + Self.roles.map(MachineServices.unit)
         try Subprocess.run(["systemctl", "disable", "--quiet", "--now"] + units)
         try Subprocess.run(["systemctl", "stop", "tern-backup.service", "tern-address.path", "tern-address.service"])
         try machine.stopEverything()

@@ -2,6 +2,7 @@
 // before the first change, and every step can be repeated.
 import API
 import APIClient
+import Health
 import Machine
 import Operations
 import Polling
@@ -36,7 +37,7 @@ package struct MachineRemoval {
         try machine.requireNoDeparture()
         let target = try ClusterTarget(request)
         try target.requireMachines("'tern remove'", instead: "'tern kill' and 'tern member remove' take a host out")
-        let cluster = try await ClusterMachines(target, isUpgrade: true)
+        let cluster = try await ClusterMachines(target)
         let roster = try await self.roster(cluster)
         if roster.master(name) == nil, roster.node(name) == nil,
             let time = try await cluster.store().read(markKey).value?.string
@@ -81,6 +82,19 @@ package struct MachineRemoval {
         return drain
     }
 
+    /// The roster has its own rule for the majority. The removal takes over any work on the machine or from it.
+    private func holdTurn(_ cluster: ClusterMachines, _ body: () async throws -> Void) async throws {
+        let own = name.lowercased()
+        let isOwn: (Turn) -> Bool = {
+            $0.purpose != .removal && ($0.machine?.lowercased() == own || $0.holder.lowercased() == own)
+        }
+        try await cluster.holdTurn(.removal, reason: "tern remove \(name)", replacing: isOwn) { turn in
+            turn.leave(unfinished: false)
+            try await turn.move(to: name, stopsMaster: false)
+            try await body()
+        }
+    }
+
     // MARK: - The three ways
 
     private func removeOwnMaster(
@@ -95,12 +109,15 @@ package struct MachineRemoval {
         var drain: NodeDrain?
         if let node = try ownNode(roster, machine) { drain = try await checkedDrain(of: node, cluster) }
         try consent.obtain("The master \(name) leaves the cluster. \(try erasureNotice(departure, machine))")
-        if let drain {
-            printLine("moving the pods off \(name)")
-            try await drain.run(seconds: timeoutSeconds) {}
+        try await holdTurn(cluster) {
+            if let drain {
+                printLine("moving the pods off \(name)")
+                try await drain.run(seconds: timeoutSeconds) {}
+            }
+            try departure.write(in: machine.configDir)
+            try await leaveCluster(departure, machine, cluster: try await remainingCluster(departure))
         }
-        try departure.write(in: machine.configDir)
-        try await complete(departure, machine)
+        try erase(departure, machine, isStopped: true)
     }
 
     private func removeWorker(_ node: JSON, _ cluster: ClusterMachines) async throws {
@@ -117,13 +134,15 @@ package struct MachineRemoval {
         let drain: NodeDrain = try await checkedDrain(of: node, cluster)
         try consent.obtain(
             "The worker \(name) at \(worker.host) leaves the cluster, and erases its keys, settings and images.")
-        printLine("moving the pods off \(name)")
-        try await drain.run(seconds: timeoutSeconds) {
-            _ = try await cluster.send(MachineOrder(kind: .erase), to: worker)
+        try await holdTurn(cluster) {
+            printLine("moving the pods off \(name)")
+            try await drain.run(seconds: timeoutSeconds) {
+                _ = try await cluster.send(MachineOrder(kind: .erase), to: worker)
+            }
+            printLine("\(name) has erased its keys, and stops")
+            try await waitForSilence(of: node, cluster)
+            try await forget(node, cluster)
         }
-        printLine("\(name) has erased its keys, and stops")
-        try await waitForSilence(of: node, cluster)
-        try await forget(node, cluster)
         printLine("\(name) is removed. There, 'journalctl -u tern-remove' lists the erased files.")
     }
 
@@ -133,10 +152,12 @@ package struct MachineRemoval {
         }
         try consent.obtain(
             "\(name) leaves the cluster. Make sure that it is off: its pods start elsewhere, also stateful ones.")
-        // The question may have waited for long.
-        if consent != .given { try await cluster.roster().requireLost(name) }
-        if let master = roster.master(name) { try await removeMember(master, roster, cluster) }
-        try await forget(roster.node(name), cluster)
+        try await holdTurn(cluster) {
+            // The question may have waited for long.
+            if consent != .given { try await cluster.roster().requireLost(name) }
+            if let master = roster.master(name) { try await removeMember(master, roster, cluster) }
+            try await forget(roster.node(name), cluster)
+        }
         printLine("\(name) is removed. \(Self.lostDiskAdvice(name, wasMaster: roster.master(name) != nil))")
     }
 
@@ -155,24 +176,30 @@ package struct MachineRemoval {
     // MARK: - Steps
 
     /// Takes this master out of the cluster, unless the record says that it is out, and erases the machine.
-    private func complete(_ begun: Departure, _ machine: MachineServices) async throws {
-        var departure: Departure = begun
+    private func complete(_ departure: Departure, _ machine: MachineServices) async throws {
         if !departure.servers.isEmpty {
-            var remaining = request
-            remaining.servers = departure.servers
-            let cluster = try await ClusterMachines(try ClusterTarget(remaining), isUpgrade: true)
-            let roster: ClusterRoster = try await self.roster(cluster)
-            if let master = roster.master(name), try master.host == ownHost(machine) {
-                try await leave(as: master, roster, cluster, machine)
-            }
-            // A running worker would register again.
-            try stopServices(machine)
-            try await forget(try ownNode(roster, machine), cluster)
-            await cluster.connection.client.shutdown()
-            departure.servers = []
-            try departure.write(in: machine.configDir)
+            let cluster = try await remainingCluster(departure)
+            try await holdTurn(cluster) { try await leaveCluster(departure, machine, cluster: cluster) }
         }
-        try erase(departure, machine, isStopped: !begun.servers.isEmpty)
+        try erase(departure, machine, isStopped: !departure.servers.isEmpty)
+    }
+
+    private func remainingCluster(_ departure: Departure) async throws -> ClusterMachines {
+        var remaining = request
+        remaining.servers = departure.servers
+        return try await ClusterMachines(try ClusterTarget(remaining))
+    }
+
+    private func leaveCluster(_ departure: Departure, _ machine: MachineServices, cluster: ClusterMachines) async throws
+    {
+        let roster: ClusterRoster = try await self.roster(cluster)
+        if let master = roster.master(name), try master.host == ownHost(machine) {
+            try await leave(as: master, roster, cluster, machine)
+        }
+        // A running worker would register again.
+        try stopServices(machine)
+        try await forget(try ownNode(roster, machine), cluster)
+        try Departure(name: departure.name, dataDirectory: departure.dataDirectory).write(in: machine.configDir)
     }
 
     private func leave(

@@ -1,7 +1,8 @@
-// Plans and carries out the upgrade of a running cluster to this program's version. It plans anew before each restart and
-// stores nothing, so it can be interrupted and repeated.
+// Plans and carries out the upgrade of a running cluster to this program's version. It plans anew before each restart,
+// so it can be interrupted and repeated.
 import API
 import APIClient
+import Health
 import KVCore
 import Machine
 import NIOCore
@@ -19,7 +20,7 @@ package struct ClusterUpgrade {
 
     package init(_ target: ClusterTarget, backups: String?) async throws {
         (machines, self.backups) = (
-            try await ClusterMachines(target, isUpgrade: true), backups ?? target.backupDirectory
+            try await ClusterMachines(target), backups ?? target.backupDirectory
         )
     }
 
@@ -32,46 +33,68 @@ package struct ClusterUpgrade {
         return CommandReport(plan.text, plan.tree, status: plan.problems.isEmpty ? .success : .failure)
     }
 
-    /// A member may take `seconds` to come back.
+    /// A member may take `seconds` to come back. One that is off is left out and named, and the command then fails.
     package func apply(seconds: Int) async throws {
-        // An interrupted run may have left a member starting. What is still wrong afterwards, the plan names.
-        _ = try await machines.waitUntilWhole(seconds: 10)
-        var restarted: Set<String> = []
-        while true {
-            let plan: UpgradePlan = try await self.plan()
-            guard plan.problems.isEmpty, let step = plan.steps.first else {
+        try await machines.holdTurn(.upgrade, reason: "tern upgrade apply", record: ["backups": backups]) { rollout in
+            // The interrupted command may have left a member starting.
+            if rollout.hasTakenOver { _ = try await machines.waitUntilWhole(seconds: 10) }
+            var restarts = Restarts(upgrade: self, seconds: seconds)
+            try await rollout.run(&restarts)
+        }
+        let plan = try await plan()
+        printLine(plan.text)
+        guard plan.steps.isEmpty, !plan.members.contains(where: \.isSilent) else { throw CommandEnd(.failure) }
+    }
+
+    private struct Restarts: RolloutOperation {
+        let upgrade: ClusterUpgrade
+        let seconds: Int
+        var plan: UpgradePlan?
+        var proof: MemberReturn?
+
+        mutating func pending() async throws -> [MemberVersion] {
+            let (isFirst, plan) = (self.plan == nil, try await upgrade.plan())
+            self.plan = plan
+            guard plan.problems.isEmpty else {
                 printLine(plan.text)
-                guard plan.problems.isEmpty, !plan.members.contains(where: \.isSilent) else {
-                    throw CommandEnd(.failure)
-                }
-                return
+                throw CommandEnd(.failure)
             }
-            if restarted.isEmpty { try await requirePackage(plan) }
-            let subject: String = "\(step.role.rawValue) \(step.name)"
-            guard restarted.insert(subject).inserted else {
-                throw CommandFailure("\(subject) has restarted, and still runs another program")
-            }
-            guard let facts = try await machines.facts(of: step) else {
-                let commands: String = plan.commands(step).map { "\n  \($0)" }.joined()
+            let steps = plan.steps.filter { !plan.isDown($0) }
+            if isFirst { try await upgrade.requirePackage(plan, on: steps) }
+            return steps
+        }
+
+        mutating func act(on member: MemberVersion) async throws {
+            let subject = "\(member.role.rawValue) \(member.name)"
+            proof = try await MemberReturn(member, upgrade.machines)
+            guard proof != nil else {
+                let commands = (plan?.commands(member) ?? []).map { "\n  \($0)" }.joined()
                 throw CommandFailure(
                     "\(subject) runs a build that cannot be asked to restart. Do this, then repeat:\(commands)")
             }
             printLine("restarting \(subject)")
-            try await machines.ask(step, to: .restart)
-            if let trouble = try await machines.waitUntilWhole(
-                seconds: seconds, restarted: (step, facts["start"]))
-            {
-                throw CommandFailure("stopped after \(subject): \(trouble)")
-            }
-            if step.role == .worker { try await waitForReport(of: step, plan.target, seconds: seconds) }
+            try await upgrade.machines.ask(member, to: .restart)
+        }
+
+        func prove(_ member: MemberVersion) async throws {
+            do {
+                try await proof?.wait(seconds: seconds, watchesAll: false) {
+                    guard member.role == .worker else { return }
+                    // A Node shows what the former process reported, until the new one has written.
+                    let node = try await upgrade.connection.client.get(.nodes, namespace: nil, name: member.name)
+                    guard MemberVersion(node: node).version == plan?.target else {
+                        throw CommandFailure("it reports another version")
+                    }
+                }
+            } catch { throw CommandFailure("stopped after \(member.role.rawValue) \(member.name): \(error)") }
         }
     }
 
     /// Finds a missing package before the first restart.
-    private func requirePackage(_ plan: UpgradePlan) async throws {
+    private func requirePackage(_ plan: UpgradePlan, on steps: [MemberVersion]) async throws {
         let wanted: String = "tern " + UpgradePlan.name(plan.target, plan.targetBuild)
         var lacking: Set<String> = []
-        for step in plan.steps {
+        for step in steps {
             guard let installed = try await machines.facts(of: step, withInstalled: true)?["installed"]?.string,
                 installed != wanted, !installed.hasPrefix("\(wanted) [")
             else { continue }
@@ -79,19 +102,6 @@ package struct ClusterUpgrade {
         }
         guard lacking.isEmpty else {
             throw CommandFailure("install \(wanted) on every machine first:\(lacking.sorted().joined())")
-        }
-    }
-
-    /// A Node shows what the former process reported, until the new one has written or the grace period is over.
-    private func waitForReport(of worker: MemberVersion, _ target: ProgramVersion, seconds: Int) async throws {
-        var reports = WorkerReports()
-        let hasReported = try await Wait(seconds: seconds, every: .seconds(1)).showing("\(worker.name) reports").until {
-            reports.add(try await connection.client.reportTimes(of: worker.name))
-            let node = try await connection.client.get(.nodes, namespace: nil, name: worker.name)
-            return reports.areFromNewProcess && MemberVersion(node: node).version == target
-        }
-        guard hasReported else {
-            throw CommandFailure("stopped after worker \(worker.name): it does not report to the masters")
         }
     }
 

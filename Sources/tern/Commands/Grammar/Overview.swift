@@ -22,7 +22,9 @@ enum Overview {
                     InitCommand.self, JoinCommand.self, TokenCommand.self, AdoptCommand.self,
                     for: "make a cluster, and add machines"),
                 Row(RemoveCommand.self, ReplaceCommand.self, StopCommand.self, for: "take a machine out"),
-                Row(UpgradeCommand.self, ConfigCommand.self, for: "change its version or its flags"),
+                Row(
+                    UpgradeCommand.self, ConfigCommand.self, RebootCommand.self, TurnCommand.self,
+                    for: "change one machine at a time"),
                 Row(
                     KubeconfigCommand.self, KeysCommand.self, EncryptionCommand.self,
                     for: "give access, and replace keys"),

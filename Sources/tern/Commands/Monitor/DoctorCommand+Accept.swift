@@ -2,25 +2,39 @@
 import Admin
 import ArgumentParser
 import Health
+import Program
+import Services
 
 struct AcceptArguments: ParsableArguments {
     @Option(help: .init("Let a finding no longer count for the verdict, and check nothing.", valueName: "finding"))
     var accept: String?
     @Option(help: .init("Let an accepted finding count again, and check nothing.", valueName: "finding"))
     var unaccept: String?
-    @Option(help: "With --accept or --unaccept: only for this subject, such as a node. [default: for all]")
+    @Option(
+        help:
+            "With --accept or --unaccept: only for this subject, such as a node; '*' is all. [default: those that have the finding now; to take it back, all]"
+    )
     var subject: String?
+    @Option(
+        name: .customLong("for"),
+        help: "With --accept: how long the acceptance lasts, such as 2h or 7d. [default: for ever]")
+    var length: TimeLength?
     @Flag(help: "List the accepted findings, and check nothing.") var accepted: Bool = false
 
     /// nil without any of these flags.
     var change: Acceptance? {
-        if let name = accept.flatMap({ FindingName(rawValue: $0) }) { return .accept(name, subject: subject) }
+        if let name = accept.flatMap({ FindingName(rawValue: $0) }) {
+            return .accept(name, subject: subject, seconds: length?.seconds)
+        }
         return unaccept.map { .takeBack($0, subject: subject) } ?? (accepted ? .list : nil)
     }
 
     func validate() throws {
         guard [accept != nil, unaccept != nil, accepted].count(where: { $0 }) <= 1 else {
             throw ValidationError("give only one of --accept, --unaccept and --accepted")
+        }
+        guard length == nil || (accept != nil && length?.milliseconds ?? 0 > 0) else {
+            throw ValidationError("--for needs --accept, and a time above 0")
         }
         if let subject {
             guard accept != nil || unaccept != nil else {

@@ -104,8 +104,10 @@ package struct MachineControl: HTTPService {
             "start": .string(start), "drills": .bool(allowsDrills), "program": .string(program),
             "libraries": .array(libraries.map { .string($0) }), "orders": true
         ]
+        facts["reboot"] = try RebootSwitch.facts(as: orders.role)
         facts["failure"] = Self.failure.withLock { $0 }.map { .string($0) }
         if request.query("installed") != nil {
+            facts["running"] = .string(ProgramBuild.version + (ProgramBuild.current.map { " (\($0.summary))" } ?? ""))
             facts["installed"] = .string(
                 try Subprocess.run([program, "version"], timeoutSeconds: 20).filter { !$0.isNewline })
         }

@@ -15,6 +15,8 @@ package struct MachineOrder {
         /// The process restarts after its answer.
         case tryConfig = "try-config"
         case keepConfig = "keep-config"
+        /// The machine reboots after its answer.
+        case reboot
     }
 
     package static let path: String = MachineControl.path + "/order"

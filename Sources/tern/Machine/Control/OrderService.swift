@@ -1,4 +1,4 @@
-// Carries out the verified orders of a master or worker. Orders come from `tern remove` and `tern config` on a master.
+// Carries out the verified orders of a master or worker. Orders come from commands on a master.
 import API
 import NodeSetup
 import Operations
@@ -34,6 +34,7 @@ package struct OrderService: Sendable {
             try folder.propose(
                 try folder.write(try MachineConfig(order.details)),
                 seconds: Int(order.details["timeoutSeconds"]?.int ?? 0))
+        case .reboot: try RebootSwitch.press(as: role)
         case .keepConfig: try RunningConfig.keep(try MachineConfig(order.details), in: folder)
         }
         return [:]

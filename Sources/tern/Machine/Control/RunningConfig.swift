@@ -21,6 +21,11 @@ package struct RunningConfig: Sendable {
     /// The service's own arguments, with those of a KubeletConfiguration.
     static var ownArguments: [String] { shared.withLock { $0.ownArguments } }
 
+    /// All arguments with which the service has started.
+    package static var arguments: [String] {
+        shared.withLock { ($0.version?.arguments(beside: $0.ownArguments) ?? []) + $0.ownArguments }
+    }
+
     /// Returns the arguments that this start of the service gets in addition to its own.
     package static func begin(_ role: ServiceFlags.Role, own: [String]) throws -> [String] {
         guard let directory = ServiceFlags(role, flags: own)["--data-dir"] else { return [] }

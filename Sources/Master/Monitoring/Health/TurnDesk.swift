@@ -1,0 +1,125 @@
+// A master's side of `/tern/turn`: tells who holds the turn and whether a machine may go, grants the turn, and releases
+// it. The server has authorized the request on a confirmed state. A write succeeds only if the stored turn is the one
+// from before the look at the other masters, so no two requests can both rely on that look.
+import API
+import Health
+import KVCore
+import KVReplica
+import LeaderWork
+import NIOCore
+import NetHTTP
+import Objects
+
+package struct TurnDesk: Sendable {
+    private typealias Answer = (code: Int, body: JSON)
+
+    private static let key: Key = Key(Turn.path)
+    private static let attemptsMax: Int = 5
+
+    private let replica: Replica
+    private let peers: MasterPeers
+
+    package init(_ replica: Replica, _ peers: MasterPeers) { (self.replica, self.peers) = (replica, peers) }
+
+    /// A free turn keeps its key, so that its revision never repeats.
+    static func stored(in replica: Replica) -> (turn: Turn?, revision: Revision) {
+        guard let record = replica.view().get(key) else { return (nil, .zero) }
+        let tree: JSON
+        do { tree = try JSON.parse(record.value) } catch { tree = [:] }
+        return (Turn(stored: tree, cluster: "\(replica.configuration.clusterID)"), record.modRevision)
+    }
+
+    /// `own` gives this master's answer to `/tern/status`.
+    package func answer(_ request: HTTPRequest, own: @Sendable () -> JSON) async -> (code: Int, body: JSON) {
+        do {
+            switch request.method {
+            case "GET": return try await tell(mayGo: request.query("machine"), own)
+            case "POST":
+                let tree = try JSON.parse(Array(request.body.readableBytesView))
+                return try await grant(
+                    try TurnRequest(tree, newID: String(UInt64.random(in: 0 ... .max), radix: 16)), own)
+            case "DELETE": return try await release(request.query("id"))
+            default: throw Status.methodNotAllowed()
+            }
+        } catch let refusal as TurnRequest.Refusal {
+            if case .noSpare = refusal { return (503, refusal.tree) }
+            return (request.method == "GET" ? 503 : 409, refusal.tree)
+        } catch let error as ProposeError {
+            return (503, Status.serviceUnavailable("the turn cannot be stored: \(error)").status)
+        } catch {
+            let refusal = error as? StatusError ?? Status.badRequest("the body is no JSON: \(error)")
+            return (refusal.code, refusal.status)
+        }
+    }
+
+    private func tell(mayGo machine: String?, _ own: () -> JSON) async throws -> Answer {
+        let (turn, now) = (Self.stored(in: replica).turn, Timestamp.nowSeconds())
+        guard let machine else {
+            return (200, ["turn": turn?.tree ?? .null, "isOverdue": .bool(turn?.isOverdue(at: now) ?? false)])
+        }
+        guard Spare.isReady(own()) else {
+            throw Status.serviceUnavailable("this master is not ready, so it cannot tell")
+        }
+        var trial = Turn(id: "question", .work, reason: "a question")
+        trial.machine = try name(of: machine)
+        let spare = await spare(without: machine, own)
+        _ = try TurnRequest(trial, .take(over: nil), seconds: 0).granted(
+            after: turn, spare: spare, cluster: "", now: now)
+        return (200, ["pauses": .bool(spare == .withPause)])
+    }
+
+    private func grant(_ asked: TurnRequest, _ own: () -> JSON) async throws -> Answer {
+        var request = asked
+        if request.turn.purpose == .work { request.turn.machine = try request.turn.machine.map(name) }
+        for _ in 0..<Self.attemptsMax {
+            let (stored, revision) = Self.stored(in: replica)
+            let spare = request.needsLook ? await spare(without: request.turn.machine ?? "", own) : .yes
+            let turn = try request.granted(
+                after: stored, spare: spare, cluster: "\(replica.configuration.clusterID)", now: Timestamp.nowSeconds())
+            if try await write(turn.tree, after: revision) {
+                return (200, ["turn": turn.tree, "pauses": .bool(spare == .withPause)])
+            }
+        }
+        throw Status.serviceUnavailable("other requests keep changing the turn")
+    }
+
+    /// With an `id`, only that holding ends.
+    private func release(_ id: String?) async throws -> Answer {
+        for _ in 0..<Self.attemptsMax {
+            let (stored, revision) = Self.stored(in: replica)
+            guard let stored, id == nil || stored.id == id else { return (200, ["released": .null]) }
+            if try await write([:], after: revision) { return (200, ["released": stored.tree]) }
+        }
+        throw Status.serviceUnavailable("other requests keep changing the turn")
+    }
+
+    private func write(_ value: JSON, after revision: Revision) async throws(ProposeError) -> Bool {
+        let isUnchanged = Compare(range: KeyRange(Self.key), .equal, .modRevision(revision))
+        return try await replica.propose(Txn(compares: [isUnchanged], success: [.put(Self.key, value.serialized())]))
+            .succeeded
+    }
+
+    /// The name as the cluster spells it. A mistyped master must not pass for a machine that can be spared.
+    private func name(of machine: String) throws(StatusError) -> String {
+        if let master = peers.members.first(where: { $0.name.lowercased() == machine.lowercased() }), !machine.isEmpty {
+            return master.name
+        }
+        guard replica.view().get(StoreKey.object(.nodes, namespace: nil, name: machine.lowercased())) != nil else {
+            throw Status.badRequest("the cluster has no machine '\(machine.prefix(100))'")
+        }
+        return machine.lowercased()
+    }
+
+    private func spare(without machine: String, _ own: () -> JSON) async -> Spare {
+        var statuses = await peers.query("/tern/status?\(HealthWatch.roundParameter)=1", timeout: .milliseconds(2500))
+        let status = replica.status
+        statuses[status.name] = own()
+        let voters = status.members.filter { $0.role == .voter }
+        let readiness = voters.filter { !$0.isWitness }.map { member in
+            (member.name, Spare.isReady(statuses[member.name]) && statuses[member.name]?["name"]?.string == member.name)
+        }
+        return Spare(
+            without: machine, voters: Dictionary(readiness) { $0 && $1 }, witnessCount: voters.count(where: \.isWitness)
+        )
+    }
+}

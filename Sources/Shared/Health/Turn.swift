@@ -1,0 +1,114 @@
+// The cluster's one turn (decision 0080). Whoever takes a machine out of service holds it, so planned work never takes
+// two masters at once. It is a key of the store outside the API. Times are seconds since 1970. No I/O.
+import API
+
+package struct Turn: Hashable, Sendable {
+    /// The key in the store, and the path at which masters serve the turn.
+    package static let path: String = "/tern/turn"
+
+    package enum Purpose: String, CaseIterable, Sendable {
+        case upgrade, flags, keys, removal, drill, reboot
+        /// An operator or a script has announced it.
+        case work
+
+        /// Whether the masters differ until it ends.
+        var changesMasters: Bool { [.upgrade, .flags, .keys].contains(self) }
+    }
+
+    /// Names one holding of the turn.
+    package var id: String
+    package var purpose: Purpose
+    package var reason: String
+    /// The machine that is out of service; nil before the first one.
+    package var machine: String?
+    /// Whether that machine's master stops, if it has one.
+    package var stopsMaster: Bool = true
+    /// The machine on which the holding command runs; empty for announced work.
+    package var holder: String = ""
+    /// What a command needs in order to go on with the work, or to see that its holder has ended.
+    package var record: [String: String] = [:]
+    package var began: Double = 0
+    /// After this time the turn is overdue. It does not end then.
+    package var due: Double = 0
+    /// The ID of the store's cluster. A restore makes a new one, and so drops the turn.
+    package var cluster: String = ""
+
+    package init(id: String, _ purpose: Purpose, reason: String) {
+        (self.id, self.purpose, self.reason) = (id, purpose, reason)
+    }
+
+    /// A purpose that only a newer build knows counts as announced work.
+    package init(_ tree: JSON) {
+        self.init(
+            id: tree["id"]?.string ?? "", Purpose(rawValue: tree["purpose"]?.string ?? "") ?? .work,
+            reason: tree["reason"]?.string ?? "")
+        (machine, stopsMaster) = (tree["machine"]?.string, tree["stopsMaster"]?.bool ?? true)
+        (holder, record, cluster) = (
+            tree["holder"]?.string ?? "", tree["record"]?.stringMap ?? [:], tree["cluster"]?.string ?? ""
+        )
+        began = tree["began"]?.string.flatMap(Timestamp.parse) ?? 0
+        due = tree["due"]?.string.flatMap(Timestamp.parse) ?? 0
+    }
+
+    /// The turn in the store's value; nil if it is free, or is that of a cluster from before a restore.
+    package init?(stored: JSON, cluster: String) {
+        self.init(stored)
+        guard !id.isEmpty, self.cluster == cluster else { return nil }
+    }
+
+    package var tree: JSON {
+        var tree: JSON = [
+            "id": .string(id), "purpose": .string(purpose.rawValue), "reason": .string(reason),
+            "stopsMaster": .bool(stopsMaster), "holder": .string(holder), "record": JSON(record),
+            "began": .string(Timestamp.text(began)), "due": .string(Timestamp.text(due)), "cluster": .string(cluster)
+        ]
+        tree["machine"] = machine.map { .string($0) }
+        return tree
+    }
+
+    package func isOverdue(at now: Double) -> Bool { now >= due }
+
+    package var summary: String {
+        let places = (holder.isEmpty ? "" : " on \(holder)") + (machine.map { ", at \($0)" } ?? "")
+        return "\(reason)\(places), since \(Timestamp.text(began))"
+    }
+
+    /// The command that ends an overdue turn.
+    package var remedy: String {
+        switch purpose {
+        case .work: "when \(machine ?? "the machine") is back: tern turn release"
+        case .flags: "to undo the change: tern turn resume"
+        case .upgrade, .keys, .reboot: "to finish it: tern turn resume"
+        case .removal: "repeat '\(reason)', or give it up: tern turn release"
+        case .drill: "tern turn release"
+        }
+    }
+}
+
+extension Verdict {
+    /// Adds the finding for a turn. While its work goes on in time, the masters may differ.
+    package func during(_ turn: Turn?, now: Double) -> Verdict {
+        guard let turn else { return self }
+        let subject = turn.machine ?? HealthRules.cluster
+        guard !turn.isOverdue(at: now) else {
+            let text = turn.holder.isEmpty ? "it was to end at \(Timestamp.text(turn.due))" : "its command has stopped"
+            let symptom = Symptom(.turnOverdue, subject, "\(turn.summary): \(text)", remedy: turn.remedy)
+            return Verdict(findings: findings + [symptom.finding(since: turn.due)])
+        }
+        let planned = Symptom(
+            .plannedWork, subject, "planned: \(turn.summary)", remedy: "none is needed; tern turn shows the progress")
+        let kept = findings.filter { !turn.purpose.changesMasters || $0.name != FindingName.mastersDiffer.rawValue }
+        return Verdict(findings: kept + [planned.finding(since: turn.began)])
+    }
+
+    /// Whether planned work is on time, and explains all that is wrong.
+    package var isOnlyPlanned: Bool {
+        guard let machine = findings.first(where: { $0.name == FindingName.plannedWork.rawValue })?.subject.lowercased()
+        else { return false }
+        return findings.allSatisfy { finding in
+            let name = FindingName(rawValue: finding.name)
+            let isOwn = finding.subject.lowercased().split(separator: ",").contains(machine[...])
+            return finding.isAccepted || name?.isNote == true || (isOwn && finding.level == .atRisk)
+        }
+    }
+}

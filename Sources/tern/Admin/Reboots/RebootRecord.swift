@@ -1,0 +1,33 @@
+// What a reboot keeps in the cluster's turn, so that any master can finish it. No I/O.
+
+struct RebootRecord: Hashable {
+    /// The machines that have not been rebooted yet, by their names in lower case.
+    var waiting: [String] = []
+    var isOnlyIfRequired: Bool = false
+    /// The machine that may be drained or away; empty if there is none.
+    var machine: String = ""
+    /// Its boot ID from before the reboot.
+    var boot: String = ""
+    /// Whether its node took pods before, and so is to be uncordoned.
+    var uncordons: Bool = false
+    var workloads: ReadyWorkloads = ReadyWorkloads(text: nil)
+
+    init(waiting: [String], isOnlyIfRequired: Bool) {
+        (self.waiting, self.isOnlyIfRequired) = (waiting, isOnlyIfRequired)
+    }
+
+    init(_ entries: [String: String]) {
+        waiting = (entries["waiting"] ?? "").split(separator: " ").map(String.init)
+        (isOnlyIfRequired, uncordons) = (entries["ifRequired"] == "true", entries["uncordons"] == "true")
+        (machine, boot) = (entries["away"] ?? "", entries["boot"] ?? "")
+        workloads = ReadyWorkloads(text: entries[ReadyWorkloads.key])
+    }
+
+    var entries: [String: String] {
+        [
+            "waiting": waiting.joined(separator: " "), "ifRequired": "\(isOnlyIfRequired)", "away": machine,
+            "boot": boot,
+            "uncordons": "\(uncordons)", ReadyWorkloads.key: workloads.text
+        ]
+    }
+}

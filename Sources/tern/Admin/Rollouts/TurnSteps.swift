@@ -1,0 +1,110 @@
+// What an operator does with the cluster's turn: look at it, ask whether a machine may go, announce work, and release it.
+// These need only the API.
+import API
+import APIClient
+import Health
+import NetHTTP
+import Operations
+import Polling
+import Program
+
+package struct TurnSteps {
+    private let target: ClusterTarget
+    private let connection: ClusterConnection
+
+    package init(_ target: ClusterTarget) async throws {
+        (self.target, connection) = (target, try await target.connect())
+    }
+
+    /// The turn, if it is taken, and whether its time has passed or its command has ended.
+    package func current() async throws -> (turn: Turn, isAbandoned: Bool)? {
+        let answer = try await connection.turn("GET", Turn.path)
+        guard let tree = answer["turn"], !tree.isNull else { return nil }
+        return (Turn(tree), answer["isOverdue"] == true || Turn(tree).hasEndedHere)
+    }
+
+    /// Fails if the turn is overdue.
+    package func show() async throws -> CommandReport {
+        guard let (turn, isAbandoned) = try await current() else {
+            return CommandReport("The turn is free.", ["turn": .null, "isOverdue": false])
+        }
+        let end = turn.holder.isEmpty ? "It is due at \(Timestamp.text(turn.due))." : "Its command runs."
+        return CommandReport(
+            lines: ["The turn is taken: \(turn.summary).", isAbandoned ? "It is overdue; \(turn.remedy)" : end],
+            ["turn": turn.tree, "isOverdue": .bool(isAbandoned)], status: isAbandoned ? .failure : .success)
+    }
+
+    /// Fails unless the machine could get the turn now.
+    package func mayGo(_ machine: String) async throws -> CommandReport {
+        do {
+            let pauses =
+                try await connection.turn("GET", "\(Turn.path)?machine=\(percentEncode(machine))")["pauses"] == true
+            return CommandReport("\(machine) may go now.\(Self.note(pauses))", ["mayGo": true, "pauses": .bool(pauses)])
+        } catch let refusal as TurnRequest.Refusal {
+            return CommandReport(
+                "\(machine) may not go now: \(refusal)", ["mayGo": false, "reason": .string("\(refusal)")],
+                status: .failure)
+        }
+    }
+
+    /// Takes the turn for work on a machine that lasts `seconds`. It asks again until `waitSeconds` have passed.
+    package func announce(
+        _ machine: String, reason: String, seconds: Int, waitSeconds: Int
+    ) async throws -> CommandReport {
+        var turn = Turn(id: "", .work, reason: reason)
+        turn.machine = machine
+        turn.record[ReadyWorkloads.key] =
+            ReadyWorkloads(on: machine.lowercased(), pods: try await connection.client.allPods()).text
+
+        let request = TurnRequest(turn, .take(over: nil), seconds: seconds).tree
+        let answer = try await Wait(seconds: waitSeconds, every: .seconds(2)).showing(
+            "the cluster can do without \(machine)"
+        )
+        .insist(while: { $0 is TurnRequest.Refusal || (($0 as? StatusError)?.code ?? 0) >= 500 }) {
+            try await connection.turn("POST", Turn.path, request)
+        }
+        let text =
+            "\(machine) has the turn.\(Self.note(answer["pauses"] == true)) When the work is done: tern turn release"
+        return CommandReport(text, answer)
+    }
+
+    private static func note(_ pauses: Bool) -> String {
+        pauses ? " The cluster has too few masters to do without it, so its API pauses." : ""
+    }
+
+    /// Announced work keeps the turn until its machine is back, for up to `waitSeconds`. A command that still runs stops
+    /// before its next step.
+    package func release(waitSeconds: Int, consent: Consent) async throws {
+        guard let (turn, isAbandoned) = try await current() else { return printLine("The turn is free.") }
+        if turn.purpose == .work, let machine = turn.machine, waitSeconds > 0, consent != .dryRun {
+            let hasReturned = try await Wait(seconds: waitSeconds, every: .seconds(1)).showing("\(machine) is back")
+                .until {
+                    try await isBack(machine, ReadyWorkloads(text: turn.record[ReadyWorkloads.key]))
+                }
+            guard hasReturned else {
+                throw CommandFailure(
+                    "\(machine) or a workload of it is not back, so it keeps the turn. 'tern doctor' says why; --timeout 0 releases it anyway"
+                )
+            }
+        }
+        if turn.purpose != .work || consent == .dryRun {
+            let effect =
+                turn.purpose == .work
+                ? "" : isAbandoned ? " Its work stays unfinished." : " Its command stops before its next step."
+            try consent.obtain("This ends the turn of \(turn.summary).\(effect)")
+        }
+        _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")
+        printLine("The turn is free.")
+    }
+
+    /// Whether the machine's master, its node and its workloads are ready, as far as it has them.
+    private func isBack(_ machine: String, _ workloads: ReadyWorkloads) async throws -> Bool {
+        do {
+            let master = try await MasterStanding(target).masters.first { $0.name == machine }
+            if let master, !Spare.isReady(master.status) { return false }
+            let node = try await connection.client.get(.nodes, namespace: nil, name: machine.lowercased())
+            guard NodeEvidence(node).readiness == .ready else { return false }
+            return workloads.awaitedPod(among: try await connection.client.allPods()) == nil
+        } catch let error as StatusError where error.isNotFound || error.code >= 500 { return error.isNotFound }
+    }
+}
