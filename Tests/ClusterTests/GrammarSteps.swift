@@ -63,6 +63,10 @@ struct GrammarSteps {
         for words in ["token delete \(token)", "encryption enable", "config unset masters event-ttl", "keys extend"] {
             for _ in 1...2 { #expect(!tern(words).contains("[exit "), "\(words)") }
         }
+        #expect(tern("kubeconfig >/dev/full").contains("No space left"))
+        #expect(elsewhere("token create", with: "mistyped").contains("names no file that exists"))
+        #expect(tern("kill m3; ./tern resume m3").contains("tern start m3"))
+        #expect(tern("start m3; ./tern pause m3; ./tern start m3; ./tern restart m3 >/dev/null") == "")
         #expect(tern("member transfer m9").contains("has m1, m2, m3"))
         #expect(tern("remove m1 --yes").contains("this is a development cluster"))
     }

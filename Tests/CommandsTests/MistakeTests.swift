@@ -12,7 +12,10 @@ import Testing
     /// The refusal of a line; empty if it parses.
     private func answer(_ text: String) -> String {
         let line = CommandWords(text.split(separator: " ").map(String.init))
-        do { try line.requireKnownCommand() } catch { return error.description }
+        do {
+            try line.requireKnownCommand()
+            try line.requireValues()
+        } catch { return error.description }
         do { _ = try Tern.parseAsRoot(line.words) } catch {
             return line.advice(on: Tern.message(for: error)) ?? Tern.message(for: error)
         }
@@ -20,7 +23,9 @@ import Testing
     }
 
     @Test(arguments: [
-        ("stauts", "'tern status'"), ("health", "'tern status'"), ("reset", "'tern remove'"), ("kil m1", "'tern kill'"),
+        ("stauts", "'tern status'"), ("help tokn", "'tern token'"), ("--context a stauts", "'tern status'"),
+        ("backup help", "write ./help"), ("status --context=", "--context is empty"), ("health", "'tern status'"),
+        ("reset", "'tern remove'"), ("kil m1", "'tern kill'"),
         ("completion bash", "--generate-completion-script"), ("token lst", "'tern token list'"),
         ("keys rotate store", "It has status, replace, finish, extend"), ("test make e2e", "follows after '--'"),
         ("config set masters --event-ttl 24h", "tern config set ... -- --event-ttl"),
@@ -38,7 +43,8 @@ import Testing
 
     @Test(arguments: [
         "kill m1", "dev kill m1", "status -ojson", "history --since 7d", "backup saved --keep 2", "backup list",
-        "backup ls",
+        "backup ls", "member ls", "--context a status", "-o json token --kubeconfig=a list", "backup -o json list",
+        "-y down",
         "adopt run --wait-seconds=60 --rehearsal-seconds 1", "member certificate --output c", "test -- make e2e",
         "down --remove -y", "host m1 -- ip --wait-seconds", "keys --pki-dir a", "config"
     ])
@@ -50,7 +56,7 @@ import Testing
                 "--timeout=5", "--", "--wait-seconds"
             ])
         #expect(CommandWords(["status", "--output", "json"]).words == ["status", "--output", "json"])
-        #expect(CommandWords(["help", "kill"]).words == ["help", "dev", "kill"])
+        #expect(CommandWords(["help", "kill"]).words == ["dev", "kill", "--help"])
     }
 
     @Test func `no type of Swift or NIO reaches the user`() {

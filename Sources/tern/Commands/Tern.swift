@@ -29,12 +29,14 @@ package struct Tern: AsyncParsableCommand {
         let line = CommandWords(typed)
         do {
             try line.requireKnownCommand()
+            try line.requireValues()
             var command = try await parse(try ServiceStart.arguments(line.words), line)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
                 try command.run()
             }
+            try Terminal.requireWrittenOutput()
             Glibc.exit(ExitStatus.success.rawValue)
         } catch { end(with: error, line) }
     }
@@ -47,7 +49,10 @@ package struct Tern: AsyncParsableCommand {
     }
 
     private static func end(with error: any Error, _ line: CommandWords) -> Never {
-        if let end = error as? CommandEnd { Glibc.exit(end.status.rawValue) }
+        if let ending = error as? CommandEnd {
+            do { try Terminal.requireWrittenOutput() } catch { end(with: error, line) }
+            Glibc.exit(ending.status.rawValue)
+        }
         // ArgumentParser asks for a help text by throwing.
         if exitCode(for: error) == .success { exit(withError: error) }
         let failure = CommandFailure(explaining: error, mayUseSudo: line.command != MasterCommand.self)

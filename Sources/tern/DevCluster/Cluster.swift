@@ -59,15 +59,8 @@ package struct Cluster {
         return port
     }
 
-    /// Reconnects, thaws and starts every host.
-    func heal() throws {
-        for host in layout.hosts {
-            let process = HostProcess(layout: layout, host: host)
-            try Switch(layout: layout).setPort(host, up: true)
-            if process.pid != nil { try process.setFrozen(false) }
-            try startHost(host)
-        }
-    }
+    /// Revives every host.
+    func heal() throws { for host in layout.hosts { try revive(host) } }
 
     /// As `heal`, and starts the gateway too.
     package func repair() throws {
@@ -92,9 +85,11 @@ package struct Cluster {
             of: host, since: restartedAt, processStartedAt: processStartedAt ?? restartedAt, seconds: seconds)
     }
 
-    /// Plugs the host in, and starts it unless it runs.
+    /// Plugs the host in, thaws it, and starts it unless it runs.
     package func revive(_ host: Host) throws {
+        let process = HostProcess(layout: layout, host: host)
         try Switch(layout: layout).setPort(host, up: true)
+        if process.pid != nil { try process.setFrozen(false) }
         try startHost(host)
     }
 

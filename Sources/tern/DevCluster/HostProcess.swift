@@ -147,6 +147,12 @@ package struct HostProcess {
         }
     }
 
+    /// Thaws a host that runs.
+    package func resume() throws {
+        guard pid != nil else { throw CommandFailure("\(host.name) does not run: tern start \(host.name)") }
+        try setFrozen(false)
+    }
+
     /// Freezes or thaws every process of the host.
     package func setFrozen(_ frozen: Bool) throws {
         if frozen && pid == nil { throw CommandFailure("\(host.name) does not run") }

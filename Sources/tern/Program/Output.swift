@@ -10,6 +10,8 @@ package enum Terminal {
     package enum Colour: Int, Sendable { case red = 31, green = 32, yellow = 33 }
 
     fileprivate static let isOutputReserved: Atomic<Bool> = Atomic(false)
+    /// The error number of a failed write to standard output; 0 if there was none.
+    fileprivate static let outputFailure: Atomic<Int32> = Atomic(0)
 
     package static var showsOutput: Bool { isatty(STDOUT_FILENO) == 1 }
     package static var showsErrors: Bool { isatty(STDERR_FILENO) == 1 }
@@ -17,6 +19,12 @@ package enum Terminal {
 
     /// Keeps standard output for one document: from now on, `printLine` writes to standard error.
     package static func reserveOutput() { isOutputReserved.store(true, ordering: .relaxed) }
+
+    /// Throws if a result was lost, as on a full disk. A reader or terminal that has gone away is no failure.
+    package static func requireWrittenOutput() throws(CommandFailure) {
+        let number = outputFailure.load(ordering: .relaxed)
+        if number != 0 { throw CommandFailure("the output is incomplete: \(String(cString: strerror(number)))") }
+    }
 
     /// Writes to standard output, also if it is reserved.
     package static func printDocument(_ text: String) { write(text, to: STDOUT_FILENO) }
@@ -69,7 +77,19 @@ private func writeRaw(_ text: String, to descriptor: Int32) {
     while written < bytes.count {
         let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
         if count < 0 && errno == EINTR { continue }
-        if count <= 0 { return }
+        if count < 0 && errno == EAGAIN {
+            var event = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+            poll(&event, 1, -1)
+            continue
+        }
+        if count <= 0 {
+            let number = errno
+            let hasHungUp = number == EIO && isatty(descriptor) == 0 && errno != ENOTTY
+            if descriptor == STDOUT_FILENO, ![EPIPE, EBADF].contains(number), !hasHungUp {
+                Terminal.outputFailure.store(number, ordering: .relaxed)
+            }
+            return
+        }
         written += count
     }
 }

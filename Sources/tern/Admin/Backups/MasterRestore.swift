@@ -220,9 +220,10 @@ package struct MasterRestore {
             if extracted.status == 0, let saved = ServiceFlags(.master, file: extracted.output) {
                 settings = saved
                 if advertiseAddress == nil { try replaceAddress(&settings) }
-            } else if name != nil, advertiseAddress != nil {
+            } else if rehearse || (name != nil && advertiseAddress != nil) {
                 // The backup has no settings, because its master was started by hand.
                 settings = ServiceFlags(.master, flags: [])
+                if rehearse { (settings["--name"], settings["--advertise-address"]) = ("rehearsal", "127.0.0.1") }
             } else {
                 throw CommandFailure(
                     "neither \(machine.settingsFile(.master)) nor the backup has settings: use --name and "

@@ -44,6 +44,8 @@ struct Surroundings {
     var mayReadKeys: Bool = true
     /// The files of `$KUBECONFIG` that exist.
     var variableKubeconfigs: [String] = []
+    /// The files of `$KUBECONFIG` if none of them exists. No other kubeconfig may stand in for them.
+    var missingKubeconfigs: [String] = []
     /// `~/.kube/config`, if it exists.
     var homeKubeconfig: String?
     /// The administrator's kubeconfig of this machine, if it exists.
@@ -104,6 +106,11 @@ struct ClusterChoice {
 
     /// The error for a command that has found no cluster.
     static func absence(_ request: ClusterRequest, in place: Surroundings) -> CommandFailure {
+        if request.need != .keys, !place.missingKubeconfigs.isEmpty, !request.machine.isNamed {
+            return CommandFailure(
+                "there is no cluster here, and KUBECONFIG names no file that exists: \(place.missingKubeconfigs.joined(separator: ":"))"
+            )
+        }
         if request.need == .user || request.context != nil {
             return CommandFailure("there is no kubeconfig: name one with --kubeconfig, or set KUBECONFIG")
         }
@@ -120,7 +127,7 @@ struct ClusterChoice {
 extension Surroundings {
     /// As kubectl finds them. `withLocal` adds the files that Tern has written for the clusters of this place.
     fileprivate func kubeconfigs(withLocal: Bool) -> [String] {
-        guard variableKubeconfigs.isEmpty else { return variableKubeconfigs }
+        guard variableKubeconfigs.isEmpty, missingKubeconfigs.isEmpty else { return variableKubeconfigs }
         let candidates = withLocal ? [development?.kubeconfig, homeKubeconfig, machineKubeconfig] : [homeKubeconfig]
         return Array(candidates.compactMap(\.self).prefix(1))
     }

@@ -147,8 +147,9 @@ package struct ClusterTarget {
 extension Surroundings {
     init(_ request: ClusterRequest) throws {
         self.init()
-        variableKubeconfigs = (environmentVariable("KUBECONFIG") ?? "").split(byte: ":").map(String.init).filter(
-            Files.exists)
+        let named = (environmentVariable("KUBECONFIG") ?? "").split(byte: ":").map(String.init).filter { !$0.isEmpty }
+        variableKubeconfigs = named.filter(Files.exists)
+        if variableKubeconfigs.isEmpty { missingKubeconfigs = named }
         homeKubeconfig = environmentVariable("HOME").map { "\($0)/.kube/config" }.flatMap {
             Files.exists($0) ? $0 : nil
         }

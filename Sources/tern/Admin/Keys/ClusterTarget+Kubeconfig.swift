@@ -17,6 +17,12 @@ extension ClusterTarget {
     package func kubeconfig(user: String, group: String) async throws -> CommandReport {
         let keys = try ClusterIdentity(existing: try identity())
         var server = request.servers?.first
+        if let server, request.servers?.count != 1 {
+            printError("warning: a kubeconfig has one server, so it gets only \(server)")
+        }
+        if let server, !server.contains(#/:\d+\/?$/#) {
+            printError("warning: \(server) has no port, so kubectl will use 443. A master's own port is 6443")
+        }
         if let layout, server == nil { server = "127.0.0.1:\(try Files.text(layout.portFile).filter(\.isNumber))" }
         if server == nil || group == Administrators.group {
             // A name that only the kubeconfig's user can resolve must not keep this from asking the local master.

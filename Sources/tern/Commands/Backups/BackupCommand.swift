@@ -10,7 +10,7 @@ struct BackupCommand: AsyncParsableCommand {
         usage: "tern backup <directory> [--keep <keep>]\ntern backup list [<directory>]",
         subcommands: [Create.self, List.self], defaultSubcommand: Create.self)
 
-    struct Create: ReportingCommand {
+    struct Create: ReportingCommand, DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "Save the cluster's data and identity to one file. The word 'create' may be left out.",
             discussion: """
@@ -19,6 +19,7 @@ struct BackupCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "The directory for the file.") var directory: String
         @Option(help: "Keep only this many backups in the directory. [default: all]") var keep: Int?
+        @OptionGroup var consent: ConsentOptions
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
         @OptionGroup(title: ClusterOptions.title) var store: StoreOption
@@ -26,8 +27,9 @@ struct BackupCommand: AsyncParsableCommand {
         func validate() throws {
             if let keep, keep < 1 { throw ValidationError("--keep is 1 or more") }
             // A guessed command must not write the cluster's keys into a new folder.
-            let isGuess = CommandWords.names().subtracting(["backup", "snapshot", "test", "offsite"]).contains(
-                directory)
+            let isGuess = CommandWords.names().subtracting(["backup", "snapshot", "test", "offsite", "reboot", "turn"])
+                .union(["help"]).contains(
+                    directory)
             guard !isGuess || Files.exists(directory) else {
                 throw ValidationError(
                     "there is no command 'tern backup \(directory)'. For a new folder of this name, write ./\(directory)"
@@ -36,15 +38,22 @@ struct BackupCommand: AsyncParsableCommand {
         }
 
         func report() async throws -> CommandReport {
-            try await LocalBackups(try cluster.target(changes: true, store: store), directory: directory).create(
-                keep: keep)
+            let target = try cluster.target(changes: true, store: store)
+            // A bare word may be a mistyped command.
+            let isNew = !directory.contains("/") && !Files.exists(directory)
+            if isNew || consent.dryRun {
+                try consent.value.obtain(
+                    "This saves the cluster's data and keys in the \(isNew ? "new " : "")folder \(directory)."
+                        + (keep.map { " It deletes all but the newest \($0) backups there." } ?? ""))
+            }
+            return try await LocalBackups(target, directory: directory).create(keep: keep)
         }
     }
 
     struct List: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "List the backups of this machine and the offsite ones, with their age.",
-            discussion: "Exits with 1 if the offsite backups cannot be listed.", aliases: ["ls"])
+            discussion: "Exits with 1 if the offsite backups cannot be listed.")
         @Argument(
             help:
                 "The directory with the local backups. [default: /var/backups/tern; .tern/backups of a development cluster]"

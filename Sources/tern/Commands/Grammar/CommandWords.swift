@@ -10,6 +10,11 @@ struct CommandWords {
         "tern member certificate": ["--output": "--directory"]
     ]
 
+    private static let commonOptions: Set<String> = [
+        "--kubeconfig", "--context", "--server", "--pki-dir", "--config-dir", "--output", "-o"
+    ]
+    private static let commonFlags: Set<String> = ["--dry-run", "--yes", "-y", "-ojson"]
+
     /// The arguments without aliases.
     private(set) var words: [String]
     /// The last command that the words name.
@@ -17,20 +22,49 @@ struct CommandWords {
     /// How many words name commands.
     private var depth: Int = 0
 
-    /// The verbs of `tern dev` also work without that word.
+    /// The verbs of `tern dev` also work without that word. As with kubectl, common options may precede a command.
     init(_ typed: [String]) {
         words = typed
-        let start = typed.first == "help" ? 1 : 0
-        if let verb = typed.dropFirst(start).first, Self.subcommand(verb, of: DevelopmentCommand.self) != nil {
-            words.insert(DevelopmentCommand._commandName, at: start)
-        }
-        while depth < words.count, let next = Self.subcommand(words[depth], of: command) {
+        if typed.first == "help", typed.count > 1 { words = typed.dropFirst() + ["--help"] }
+        while case let position = positionAfterOptions, position < words.count {
+            if depth == 0, Self.subcommand(words[position], of: DevelopmentCommand.self) != nil {
+                words.insert(DevelopmentCommand._commandName, at: position)
+            }
+            if words[position] == "ls", Self.subcommand("list", of: command) != nil { words[position] = "list" }
+            guard let next = Self.subcommand(words[position], of: command) else { break }
+            words.insert(words.remove(at: position), at: depth)
             (command, depth) = (next, depth + 1)
         }
         let aliases = Self.flagAliases.first { "\(title) ".hasPrefix("\($0.key) ") }?.value ?? [:]
         for index in words.prefix(while: { $0 != "--" }).indices {
             let name = String(words[index].prefix { $0 != "=" })
             if let flag = aliases[name] { words[index] = flag + words[index].dropFirst(name.count) }
+        }
+    }
+
+    /// The index of the first word after the commands that is no common option.
+    private var positionAfterOptions: Int {
+        var position = depth
+        while position < words.count {
+            let word = words[position]
+            guard Self.commonFlags.contains(word) || Self.commonOptions.contains(String(word.prefix { $0 != "=" }))
+            else { break }
+            position += Self.commonOptions.contains(word) ? 2 : 1
+        }
+        return position
+    }
+
+    /// Throws for an empty path or name, which mostly comes from a variable that is not set. The services take Kubernetes'
+    /// flags, for which an empty value has a meaning.
+    func requireValues() throws(CommandFailure) {
+        guard !(command is any ServingCommand.Type) else { return }
+        let own = words.prefix { $0 != "--" }
+        for (before, word) in zip([""] + own, own) where word.isEmpty || (word.hasPrefix("--") && word.hasSuffix("=")) {
+            let flag = word.isEmpty ? before : String(word.dropLast())
+            guard flag.hasPrefix("-") else { throw .usage("an argument of '\(title)' is empty") }
+            if Self.commonOptions.contains(flag) || flag.hasSuffix("-dir") || flag.hasSuffix("-file") {
+                throw .usage("the value of \(flag) is empty")
+            }
         }
     }
 
@@ -52,7 +86,7 @@ struct CommandWords {
 
     /// Throws if a group is followed by a word that is none of its commands, and suggests the one that was meant.
     func requireKnownCommand() throws(CommandFailure) {
-        guard let word = words.dropFirst(depth).first, !word.hasPrefix("-"), word != "help",
+        guard let word = words.dropFirst(positionAfterOptions).first, !word.hasPrefix("-"), word != "help",
             command != BackupCommand.self
         else { return }
         var shown = Self.subcommands(of: command).filter { $0.configuration.shouldDisplay }.map { $0._commandName }

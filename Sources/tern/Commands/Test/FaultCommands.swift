@@ -47,7 +47,7 @@ struct ResumeCommand: ActingCommand {
     static let configuration = CommandConfiguration(commandName: "resume", abstract: "Resume a paused host.")
     @OptionGroup var host: HostArgument
 
-    func run() throws { try host.process().setFrozen(false) }
+    func run() throws { try host.process().resume() }
 }
 
 struct IsolateCommand: ActingCommand {
