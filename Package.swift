@@ -27,6 +27,9 @@ let noOptimizer = ["-Onone", "-no-emit-module-separately-wmo"]
 /// The modules that the quick build optimizes: every write passes through them, and the simulations consist of them.
 let alwaysOptimized: Set<String> = ["Raft", "KVCore", "Simulation"]
 
+/// The tests of these modules reach their internal types, so that those need not be open to other modules.
+let testedFromInside: Set<String> = ["Admin", "Commands"]
+
 /// Only `make chaos-check` compiles the mistakes that its checker must find.
 let plantsMistakes: Bool = Context.environment["TERN_PLANT_MISTAKES"] != nil
 
@@ -37,6 +40,7 @@ func settings(_ name: String) -> [SwiftSetting] {
     if alwaysOptimized.contains(name) {
         settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
+    if testedFromInside.contains(name) { settings.append(.unsafeFlags(["-enable-testing"])) }
     if plantsMistakes && name == "KVReplica" { settings.append(.define("PLANTED_MISTAKES")) }
     return settings
 }
@@ -424,7 +428,7 @@ let package = Package(
                 System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
                 """),
         tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program"),
-        tests("CommandsTests", uses: "API Commands Program ArgumentParser NIOCore"),
+        tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
         tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Recovery"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),

@@ -60,6 +60,9 @@ import Testing
         #expect(try choice(.user, place)?.source.title == "the cluster of /variable")
         place.variableKubeconfigs = []
         #expect(try choice(.user, place)?.source.title == "the cluster of /nowhere/.tern/kubeconfig")
+        place.missingKubeconfigs = ["/mistyped"]
+        #expect(try choice(.user, place) == nil)
+        place.missingKubeconfigs = []
         (place.development, place.homeKubeconfig, place.machineKubeconfig) = (nil, nil, nil)
         #expect(try choice(.user, place) == nil)
     }

@@ -4,6 +4,7 @@ import Controllers
 import LeaderWork
 import NetHTTP
 import ProcessLog
+import System
 import Testing
 
 @Suite struct ComponentPodTests {

@@ -4,6 +4,7 @@ import Controllers
 import MasterSetup
 import NetPKI
 import Operations
+import Serving
 import TestSupport
 import Testing
 

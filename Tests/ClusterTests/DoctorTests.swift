@@ -1,5 +1,6 @@
 // `tern doctor` finds a fault, and the command that it prints ends it.
 import Operations
+import System
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
 // Runs Tests/Twin/growth.py: one seed in `make test`, and a fifth of `TIMES` in `make fuzz`.
 import Glibc
+import System
 import Testing
 
 extension ClusterTests {

@@ -1,5 +1,6 @@
 // A leader that its clients reach and the other masters do not: the balancers leave it, and clients see no refusal.
 import API
+import System
 import Testing
 
 extension ClusterTests {

@@ -2,6 +2,7 @@
 // rights, and to another worker. The tables are what `docs/operate/network.md` promises; a port that they do not name
 // fails the test.
 import API
+import System
 import Testing
 
 extension ClusterTests {

@@ -1,6 +1,7 @@
 // Archives of images as people carry them to machines without a registry.
 import API
 import Operations
+import System
 import Testing
 
 struct SavedImageTests {

@@ -2,6 +2,7 @@
 import API
 import Controllers
 import MasterSetup
+import Serving
 import Testing
 
 struct TakenNamesTests {

@@ -2,6 +2,7 @@
 import API
 import ArgumentParser
 import Foundation
+import Objects
 import Program
 import Testing
 
@@ -117,8 +118,9 @@ struct Leaf: Sendable, CustomTestStringConvertible {
                     continue
                 }
                 count += 1
-                do { _ = try Tern.parseAsRoot(leaf.words + [flag, "2d"]) } catch {
-                    #expect(!Tern.message(for: error).contains("is invalid for"), "\(leaf.testDescription) \(flag)")
+                do { _ = try leaf.type.parseAsRoot([flag, "2d"]) } catch {
+                    #expect(
+                        !leaf.type.message(for: error).contains("is invalid for"), "\(leaf.testDescription) \(flag)")
                 }
             }
         }

@@ -107,14 +107,13 @@ package struct MasterCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Admission") var admission: AdmissionArguments
     @OptionGroup(title: "Access") var access: AccessArguments
+    @OptionGroup(title: "Audit") var audit: AuditArguments
     @OptionGroup(title: "Service account") var serviceAccounts: ServiceAccountArguments
     @OptionGroup(title: "Encryption") var encryption: EncryptionArguments
     @OptionGroup(title: "TLS") var tls: TLSArguments
     @OptionGroup(title: "TLS") var certificates: CertificateArguments
     @OptionGroup(title: "Log and trace") var tracing: TracingArguments
     @OptionGroup(title: "Log and trace") var log: LogArguments
-
-    enum CloudProviderName: String, ExpressibleByArgument, CaseIterable { case none, `static` }
 
     /// Refuses the flags of Kubernetes' programs that Tern does not have, each with what to do instead.
     package static func refuseKubernetesFlags(_ arguments: [String]) throws {
@@ -181,7 +180,7 @@ package struct MasterCommand: AsyncParsableCommand {
 
     /// Logs warnings about settings that will not work as the operator expects.
     private func logWarnings(_ logger: Logger) throws {
-        for warning in access.audit.warnings { logger.warning("\(warning)") }
+        for warning in audit.warnings { logger.warning("\(warning)") }
         if let problem = OutboundProxy.fromEnvironment.problem { logger.warning("\(problem)") }
         if let (trouble, remedy) = try MachineAddress.problem(ofMaster: advertiseAddress) {
             logger.warning("\(trouble): \(remedy)")
@@ -240,6 +239,7 @@ package struct MasterCommand: AsyncParsableCommand {
         configuration.stallSeconds = stallTimeout.seconds
         configuration.encryption = encryption.settings
         configuration.access = try access.settings(issuers: issuers)
+        configuration.access.audit = try audit.settings()
         try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
         try certificates.apply(to: &configuration.access)
         configuration.tlsRules = try tls.rules()

@@ -250,7 +250,9 @@ package struct ClusterReboot {
             guard Spare.isReady(facts?.status) else { throw CommandFailure("its master is not ready") }
         }
         guard let node = try await node(member.name.lowercased()) else { return }
-        guard NodeEvidence(node).readiness == .ready, node["status", "nodeInfo", "bootID"]?.string == boot else {
+        guard NodeEvidence(node).readiness == .ready,
+            node["status", "nodeInfo", "bootID"]?.string?.filter(\.isHexDigit) == boot
+        else {
             throw CommandFailure("its node is not ready")
         }
     }

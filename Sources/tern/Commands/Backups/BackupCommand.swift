@@ -26,15 +26,6 @@ struct BackupCommand: AsyncParsableCommand {
 
         func validate() throws {
             if let keep, keep < 1 { throw ValidationError("--keep is 1 or more") }
-            // A guessed command must not write the cluster's keys into a new folder.
-            let isGuess = CommandWords.names().subtracting(["backup", "snapshot", "test", "offsite", "reboot", "turn"])
-                .union(["help"]).contains(
-                    directory)
-            guard !isGuess || Files.exists(directory) else {
-                throw ValidationError(
-                    "there is no command 'tern backup \(directory)'. For a new folder of this name, write ./\(directory)"
-                )
-            }
         }
 
         func report() async throws -> CommandReport {

@@ -3,15 +3,17 @@
 import API
 import Glibc
 import Operations
+import Program
 import System
 
 package enum RebootSwitch {
     /// Debian's packages make this file when only a reboot completes their update.
     private static let requestFile: String = "/run/reboot-required"
 
-    /// The kernel's name for this run of the machine.
+    /// The ID of this run of the machine, without dashes. The master's unit passes it on: in a container, the unit's own
+    /// `/proc` would show that of the host.
     package static func bootID() throws -> String {
-        try Files.text("/proc/sys/kernel/random/boot_id").filter { !$0.isWhitespace }
+        try (environmentVariable("TERN_BOOT") ?? Files.text("/proc/sys/kernel/random/boot_id")).filter(\.isHexDigit)
     }
 
     private static var orderFile: String? { getenv("RUNTIME_DIRECTORY").map { "\(String(cString: $0))/reboot" } }

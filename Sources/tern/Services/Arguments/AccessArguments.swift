@@ -1,4 +1,4 @@
-// The flags of `tern master` for access to the API: authentication, front proxies, audit log, priority and fairness.
+// The flags of `tern master` for access to the API: authentication, front proxies, priority and fairness.
 // Names and meaning are kube-apiserver's. Files are read once, at the start; only the authentication file is read again
 // when it changes.
 import Access
@@ -45,7 +45,7 @@ struct AccessArguments: ParsableArguments {
     var requestheaderGroupHeaders = "X-Remote-Group"
     @Option(help: "Prefixes of the headers in which a front proxy sends extra attributes of the user.")
     var requestheaderExtraHeadersPrefix = "X-Remote-Extra-"
-    @OptionGroup var audit: AuditArguments
+
     @Option(help: "Whether FlowSchemas and PriorityLevelConfigurations control request queuing.")
     var enablePriorityAndFairness = true
     @Option(
@@ -79,7 +79,7 @@ struct AccessArguments: ParsableArguments {
         try authorization.apply(to: &settings)
         settings.frontProxy = frontProxy
         settings.frontProxyAuthority = try requestheaderClientCaFile.map { try Files.text($0) }
-        settings.audit = try audit.settings()
+
         settings.outboundProxy = .fromEnvironment
         settings.isFair = enablePriorityAndFairness
         settings.readsMax = maxRequestsInflight

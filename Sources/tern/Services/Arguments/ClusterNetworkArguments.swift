@@ -31,8 +31,10 @@ struct ClusterNetworkArguments: ParsableArguments {
     @Option(help: "The node ports of Services, the same on every master.")
     var serviceNodePortRange = PortRangeArgument(30000...32767)
     @Option(help: "none, or static: load balancers get addresses from --load-balancer-addresses.")
-    var cloudProvider = MasterCommand.CloudProviderName.none
+    var cloudProvider = CloudProviderName.none
     @Option(
         help: "With --cloud-provider static: free addresses of the workers' network, as a-b, CIDRs or single ones.")
     var loadBalancerAddresses = ""
 }
+
+enum CloudProviderName: String, ExpressibleByArgument, CaseIterable { case none, `static` }

@@ -1,7 +1,8 @@
-// A command line before it is parsed: finds its command, replaces the aliases, and explains natural mistakes. No I/O.
+// A command line before it is parsed: finds its command, replaces the aliases, and explains natural mistakes.
 import ArgumentParser
 import Operations
 import Program
+import System
 
 struct CommandWords {
     /// Flags that have another name in the help, by their command.
@@ -86,9 +87,16 @@ struct CommandWords {
 
     /// Throws if a group is followed by a word that is none of its commands, and suggests the one that was meant.
     func requireKnownCommand() throws(CommandFailure) {
-        guard let word = words.dropFirst(positionAfterOptions).first, !word.hasPrefix("-"), word != "help",
-            command != BackupCommand.self
-        else { return }
+        guard let word = words.dropFirst(positionAfterOptions).first, !word.hasPrefix("-") else { return }
+        if command == BackupCommand.self {
+            // A guessed command must not write the cluster's keys into a new folder.
+            let guesses = Self.names().subtracting(["backup", "snapshot", "test", "offsite", "reboot", "turn"]).union([
+                "help"
+            ])
+            guard guesses.contains(word), !Files.exists(word) else { return }
+            throw .usage("there is no command 'tern backup \(word)'. For a new folder of this name, write ./\(word)")
+        }
+        guard word != "help" else { return }
         var shown = Self.subcommands(of: command).filter { $0.configuration.shouldDisplay }.map { $0._commandName }
         guard !shown.isEmpty else { return }
         let all = " It has \(shown.joined(separator: ", "))."
