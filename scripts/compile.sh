@@ -5,6 +5,7 @@ set -eu
 cd "$(dirname "$0")/.."
 log=$1 kind=$2
 shift
+sh scripts/preflight.sh "$log"
 mkdir -p "$(dirname "$log")"
 began=$(date +%s)
 
@@ -27,5 +28,10 @@ sh scripts/build.sh "$@" >"$log" 2>&1 || status=$?
 sh scripts/warnings.sh after "$log" || [ $status != 0 ] || exit 1
 [ $status != 0 ] || exit 0
 grep -aE 'error:' "$log" | sort -u | head -n 40 | grep . >&2 || tail -n 20 "$log" >&2
+if grep -aqwE 'signal 9|Killed|out of memory|Cannot allocate memory' "$log"; then
+  echo "The compiler was killed, probably for lack of memory. Close other programs or add swap, and repeat the command." >&2
+elif grep -aq 'No space left' "$log"; then
+  echo "The disk is full. Free some GB, and repeat the command." >&2
+fi
 echo "The build failed; its whole output is in $log. $(sh scripts/compiler.sh)" >&2
 exit 1

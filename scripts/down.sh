@@ -3,7 +3,11 @@
 set -u
 cd "$(dirname "$0")/.."
 here=$(pwd -P)
-hash=$(printf %s "$here" | sha256sum | cut -c1-6)
+# A cluster that was moved keeps the names of its first folder. A copy has none of its original's processes.
+first=$(cat .tern/directory 2>/dev/null) || first=$here
+processes=.tern/run
+if [ "$first" != "$here" ] && [ -e "$first/.tern" ]; then first=$here processes=/dev/null; fi
+hash=$(printf %s "$first" | sha256sum | cut -c1-6)
 # A cluster on loopback, or the files of one that never started, need only their owner.
 is_own() { if [ -e .tern/pki ]; then [ -O .tern/pki ]; else ! ls -d /run/netns/tern-$hash-* >/dev/null 2>&1; fi; }
 [ "$(id -u)" = 0 ] || is_own || { command -v sudo >/dev/null 2>&1 && exec sudo sh "$0" "$@"; echo "make down: root is needed" >&2; exit 1; }
@@ -15,7 +19,7 @@ pids() { cgroups | while read -r d; do find "$d" -name cgroup.procs -exec cat {}
 # Hosts that are frozen cannot die: thaw them first.
 for f in /sys/fs/cgroup/freezer/tern-$hash-*/freezer.state; do [ -e "$f" ] && echo THAWED > "$f"; done
 for f in /sys/fs/cgroup/tern-$hash-*/cgroup.freeze; do [ -e "$f" ] && echo 0 > "$f"; done
-for f in .tern/run/*.pid; do
+for f in $processes/*.pid; do
   [ -e "$f" ] || continue
   pid=$(sed -n 1p "$f"); born=$(sed -n 2p "$f")
   [ -n "$born" ] && [ "$(awk '{sub(/.*\) /,""); print $20}' "/proc/$pid/stat" 2>/dev/null)" = "$born" ] && kill -9 "$pid" "-$pid" 2>/dev/null

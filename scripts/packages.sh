@@ -73,7 +73,9 @@ if [ ! -e /usr/sbin/policy-rc.d ]; then
   $sudo chmod 755 $policy
 fi
 # One source that fails, such as the installer's CD, leaves the lists of the others usable.
-$sudo apt-get update </dev/null >"$log" 2>&1 || echo "apt-get update failed for some source; trying the lists that are there"
+${sudo:+sh "$(dirname "$0")/sudo.sh"} apt-get update </dev/null >"$log" 2>&1 \
+  || echo "apt-get update failed for some source; trying the lists that are there"
 # shellcheck disable=SC2086 # a list of words
-$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove \
+${sudo:+sh "$(dirname "$0")/sudo.sh"} env PATH="$PATH:/usr/sbin:/sbin" DEBIAN_FRONTEND=noninteractive \
+  apt-get install -y --no-install-recommends --no-remove \
   -o DPkg::Lock::Timeout=300 $want </dev/null >>"$log" 2>&1 || { tail -n 20 "$log" >&2; give_up "apt-get failed."; }

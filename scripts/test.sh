@@ -34,6 +34,7 @@ end_running() { for process in $running; do kill "$process" 2>/dev/null || true;
 trap end_running EXIT
 trap 'exit 1' INT TERM
 
+sh scripts/preflight.sh
 mkdir -p .build
 export TERN_TEST_TARGETS=
 [ -z "$whole" ] || export TERN_WHOLE_MODULES=1

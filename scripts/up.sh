@@ -6,7 +6,7 @@ start=$(date +%s)
 stage() { printf '[%3ds] %s\n' $(($(date +%s) - start)) "$*"; }
 fail() { echo "make up: $*" >&2; exit 1; }
 
-command -v swift >/dev/null 2>&1 || fail "swift is not on PATH; Swift 6.2 or later is needed (https://www.swift.org/install/linux/)"
+sh scripts/preflight.sh .tern .tern/log
 # Swift's own programs may lack a library.
 swift --version >/dev/null 2>&1 || sh scripts/packages.sh compile || fail "Swift does not run, and these packages are missing"
 answer=$(swift --version 2>&1) || fail "Swift does not run: $answer"
@@ -55,5 +55,4 @@ if [ ! -x $programs/tern ]; then
 fi
 sh scripts/compile.sh .tern/log/build.log $kind --product tern
 stage "Built${notice:+. $notice}"
-# sudo has a PATH of its own, which may lack a program that was found above.
-exec $sudo env "PATH=$PATH" $programs/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"} "$@"
+exec ${sudo:+sh scripts/sudo.sh} $programs/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"} "$@"

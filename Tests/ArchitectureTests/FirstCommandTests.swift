@@ -65,6 +65,29 @@ import Testing
         #expect(output == "lenient\n2001\ntouched\nstrict\n")
     }
 
+    @Test func `before a build, another system, sudo and a killed compiler each get their remedy`() {
+        let output = run(
+            """
+            program() { rm -f bin/$1; printf '#!/bin/sh\\n%s\\n' "$2" >bin/$1; chmod +x bin/$1; }
+            program id 'echo 0'; SUDO_USER=someone PATH=$PWD/bin sh scripts/preflight.sh
+            program swift 'echo Swift version 9.1'; echo 'echo error: failed due to signal 9; exit 1' >scripts/build.sh
+            PATH=$PWD/bin:$PATH sh scripts/compile.sh log quick
+            program uname 'echo Darwin'; PATH=$PWD/bin sh scripts/preflight.sh
+            """)
+        for remedy in ["without sudo", "lack of memory", "only on Linux. With Docker alone"] {
+            #expect(output.contains(remedy), "\(output)")
+        }
+    }
+
+    @Test func `proxies and Tern's variables pass sudo`() {
+        let output = run(
+            """
+            printf '#!/bin/sh\\nexec env -i "$@"\\n' >bin/sudo; chmod +x bin/sudo
+            PATH=$PWD/bin:$PATH https_proxy='a b' TERN_A=c OTHER=d sh scripts/sudo.sh sh -c 'echo $https_proxy $TERN_A $OTHER'
+            """)
+        #expect(output == "a b c\n")
+    }
+
     @Test func `the README and the Dockerfile name the Swift that the scripts call tested`() throws {
         let text = { try String(contentsOf: root.appendingPathComponent($0), encoding: .utf8) }
         let version = try #require(try text("scripts/compiler.sh").firstMatch(of: /\ntested=([0-9.]+)/)).output.1

@@ -107,6 +107,7 @@ package struct Cluster {
 
     /// Stops hosts, workers first, then the gateway; keeps every file.
     package func down() throws {
+        guard !layout.isCopy else { return }
         // Thaws the hosts first, because a frozen process cannot handle SIGTERM.
         for host in layout.hosts {
             let process = HostProcess(layout: layout, host: host)

@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetBalancer
+import Program
 
 struct EgressProxy {
     static let headBytesMax = 8192
@@ -96,6 +97,7 @@ private final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
                         }
                         .whenComplete { _ in splice(client, server) }
                     case .failure(let error):
+                        printError("no connection to \(target.host):\(target.port): \(error)")
                         let status = error is EgressTargets.Refusal ? "403 Forbidden" : "502 Bad Gateway"
                         client.writeAndFlush(
                             ByteBuffer(string: "HTTP/1.1 \(status)\r\ncontent-length: 0\r\n\r\n"), promise: nil)

@@ -22,7 +22,10 @@ package struct Host: Hashable {
 package struct Layout {
     /// The directory in which the cluster was started.
     package var baseDirectory: String
-    /// Six hexadecimal digits of the SHA-256 of `baseDirectory`. They make the names of namespaces and cgroups unique.
+    /// Whether the files were copied from a cluster that still exists, whose processes they name.
+    let isCopy: Bool
+    /// Six hexadecimal digits of the SHA-256 of the directory, or of its former path if it was moved. They make the names
+    /// of namespaces and cgroups unique.
     package var hash: String
     var hosts: [Host]
     let addresses: ClusterAddresses
@@ -35,7 +38,9 @@ package struct Layout {
         self.addresses = addresses
         let shape = try shape ?? Self.savedShape(baseDirectory)
         self.shape = shape
-        let digest = Array(SHA256.hash(data: Array(baseDirectory.utf8)))
+        let recorded = Result { try Files.text("\(baseDirectory)/.tern/directory") }.success ?? baseDirectory
+        isCopy = recorded != baseDirectory && Files.exists("\(recorded)/.tern")
+        let digest = Array(SHA256.hash(data: Array((isCopy ? baseDirectory : recorded).utf8)))
         hash = digest.prefix(3).map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
         // On loopback each cluster has a network of its own, so that all of them can use the same ports.
         let loopback = "127.\(1 + digest[0] % 254).\(digest[1])"
