@@ -59,6 +59,26 @@ import Testing
         #expect(CommandWords(["help", "kill"]).words == ["dev", "kill", "--help"])
     }
 
+    @Test func `an option that is given twice is named, unless it collects its values`() {
+        #expect(
+            CommandWords(["kubeconfig", "--group", "a", "--group=b", "--user=c", "--user", "c"]).overriddenOptions == [
+                "--group"
+            ])
+        #expect(CommandWords(["drill", "--url", "a", "--url", "b"]).overriddenOptions == [])
+        let collecting = Leaf.all.filter { !($0.type is any ServingCommand.Type) }.flatMap(\.arguments).filter {
+            $0["kind"] == "option" && $0["isRepeating"] == true
+        }
+        #expect(Set(collecting.flatMap(Leaf.spellings)).isSubset(of: CommandWords.repeatableOptions))
+    }
+
+    @Test func `a refused credential and a failure of TLS name the next step`() {
+        let raw = "TLS: a:1: handshakeFailed(NIOSSL.BoringSSLError.sslError([CERTIFICATE_VERIFY_FAILED at a.cc:320]))"
+        for error in [Status.serviceUnavailable(raw), Status.failure("Unauthorized", "Unauthorized", code: 401)] {
+            let words = CommandFailure(explaining: error, mayUseSudo: true).description
+            #expect(words.contains("'tern kubeconfig'") && !words.contains("NIO"), "\(words)")
+        }
+    }
+
     @Test func `no type of Swift or NIO reaches the user`() {
         let errors: [(any Error, String)] = [
             (CancellationError(), "the command was interrupted"),

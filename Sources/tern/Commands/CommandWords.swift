@@ -14,6 +14,8 @@ struct CommandWords {
     private static let commonOptions: Set<String> = [
         "--kubeconfig", "--context", "--server", "--pki-dir", "--config-dir", "--output", "-o"
     ]
+    /// The options that collect their values. A test compares this with the commands.
+    static let repeatableOptions: Set<String> = ["--tls-san", "--recipient", "--url", "--check", "--lost"]
     private static let commonFlags: Set<String> = ["--dry-run", "--yes", "-y", "-ojson"]
 
     /// The arguments without aliases.
@@ -53,6 +55,20 @@ struct CommandWords {
             position += Self.commonOptions.contains(word) ? 2 : 1
         }
         return position
+    }
+
+    /// The options that take one value, and are given with several.
+    var overriddenOptions: [String] {
+        guard !(command is any ServingCommand.Type) else { return [] }
+        let own = words.prefix { $0 != "--" }
+        var values: [String: Set<String>] = [:]
+        for (word, next) in zip(own, own.dropFirst() + ["-"]) where word.hasPrefix("--") {
+            let flag = String(word.prefix { $0 != "=" })
+            if flag != word || !next.hasPrefix("-") {
+                values[flag, default: []].insert(flag == word ? next : String(word.dropFirst(flag.count + 1)))
+            }
+        }
+        return values.filter { $0.value.count > 1 && !Self.repeatableOptions.contains($0.key) }.keys.sorted()
     }
 
     /// Throws for an empty path or name, which mostly comes from a variable that is not set. The services take Kubernetes'

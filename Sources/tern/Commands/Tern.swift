@@ -30,6 +30,9 @@ package struct Tern: AsyncParsableCommand {
         do {
             try line.requireKnownCommand()
             try line.requireValues()
+            for flag in line.overriddenOptions {
+                printError("warning: \(flag) is given more than once, and only its last value counts")
+            }
             var command = try await parse(try ServiceStart.arguments(line.words), line)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
@@ -68,7 +71,15 @@ extension CommandFailure {
     init(explaining error: any Error, mayUseSudo: Bool) {
         var code = (error as? FileError)?.code
         if case .file(_, let number)? = error as? PKIError { code = number }
+        if let words = "\(error)".withTLSInWords {
+            self.init(words)
+            return
+        }
         switch error {
+        case let refusal as StatusError where refusal.code == 401:
+            self.init(
+                "the cluster does not accept your token or certificate, which may have expired. 'tern kubeconfig' on a master prints a new kubeconfig"
+            )
         case let failure as CommandFailure: self = failure
         case let invalid as ValidationError: self = .usage(invalid.message)
         case is CancellationError: self.init("the command was interrupted")

@@ -130,17 +130,18 @@ package struct ClusterTarget {
         return "https://\(host.bracketed):\(try port ?? InstalledMaster.storePort(machine.settings(.master)))"
     }
 
-    /// Says that kubectl reaches another cluster than this command, if `$KUBECONFIG` has a different CA.
+    /// Says that kubectl reaches another cluster than this command, if its kubeconfig has a different CA.
     private func kubectlElsewhere(_ place: Surroundings) -> String? {
-        guard layout != nil || master != nil, !request.machine.isNamed, !place.variableKubeconfigs.isEmpty else {
-            return nil
-        }
+        let files =
+            place.variableKubeconfigs.isEmpty ? place.homeKubeconfig.map { [$0] } ?? [] : place.variableKubeconfigs
+        guard layout != nil || master != nil, !request.machine.isNamed, !files.isEmpty else { return nil }
         do {
-            let theirs = try UserContext(kubeconfigs: place.variableKubeconfigs, context: nil).authority?.text() ?? ""
+            let theirs = try UserContext(kubeconfigs: files, context: nil).authority?.text() ?? ""
             let own = try pemCertificates(try PrivateFile.read("\(try identity())/ca.crt"))
             if try pemCertificates(theirs).contains(where: own.contains) { return nil }
         } catch { return nil }
-        return "KUBECONFIG names another one" + (request.need == .api ? "; for that, add --kubeconfig" : "")
+        return "\(place.variableKubeconfigs.isEmpty ? files[0] : "KUBECONFIG") names another one"
+            + (request.need == .api ? "; for that, add --kubeconfig" : "")
     }
 }
 

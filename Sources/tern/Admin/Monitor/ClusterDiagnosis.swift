@@ -47,7 +47,7 @@ struct ClusterDiagnosis {
         let connection = try await target.connect(), now = Timestamp.nowSeconds()
         let standing: MasterStanding
         do { standing = MasterStanding(relayed: try await connection.readAsMonitor(Verdict.mastersPath)) } catch let
-            error as StatusError where error.code >= 500
+            error as StatusError where error.code >= 500 && error.message.withTLSInWords == nil
         {
             let trouble = "none answers at \(connection.servers[0]): \(error.message)"
             return ([Finding("masters", trouble, remedy: "on a master: tern doctor")], .failing, [])

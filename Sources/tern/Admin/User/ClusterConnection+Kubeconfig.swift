@@ -21,6 +21,10 @@ extension ClusterConnection {
         guard let (endpoint, path) = HTTPEndpoint.parse(url: context.server) else {
             throw CommandFailure("the server in the kubeconfig is no URL: \(context.server)")
         }
+        guard (context.certificate == nil) == (context.key == nil) else {
+            throw CommandFailure(
+                "\(kubeconfigs.joined(separator: ":")): the user needs both a client certificate and its key")
+        }
         let plugin = try context.program.map { try ExecCredentialPlugin($0) }
         var identity = try plugin?.identity
         if let certificate = context.certificate, let key = context.key {

@@ -30,6 +30,9 @@ struct BackupCommand: AsyncParsableCommand {
 
         func report() async throws -> CommandReport {
             let target = try cluster.target(changes: true, store: store)
+            guard Files.status(directory) == nil || Files.exists("\(directory)/.") else {
+                throw CommandFailure("\(directory) is no folder")
+            }
             // A bare word may be a mistyped command.
             let isNew = !directory.contains("/") && !Files.exists(directory)
             if isNew || consent.dryRun {
