@@ -134,6 +134,12 @@ struct Leaf: Sendable, CustomTestStringConvertible {
         }
     }
 
+    @Test func `no two arguments of a command have one name`() {
+        for leaf in Self.leaves {
+            #expect(leaf.arguments.flatMap(Leaf.spellings).count == leaf.flags.count, "\(leaf.testDescription)")
+        }
+    }
+
     @Test func `a long help has sections`() {
         for leaf in Self.leaves {
             let sections = Dictionary(grouping: leaf.arguments) { $0[text: "sectionTitle"] }
