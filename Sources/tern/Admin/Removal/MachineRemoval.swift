@@ -86,7 +86,7 @@ package struct MachineRemoval {
     private func holdTurn(_ cluster: ClusterMachines, _ body: () async throws -> Void) async throws {
         let own = name.lowercased()
         let isOwn: (Turn) -> Bool = {
-            $0.purpose != .removal && ($0.machine?.lowercased() == own || $0.holder.lowercased() == own)
+            $0.machine?.lowercased() == own || ($0.purpose != .removal && $0.holder.lowercased() == own)
         }
         try await cluster.holdTurn(.removal, reason: "tern remove \(name)", replacing: isOwn) { turn in
             turn.leave(unfinished: false)
