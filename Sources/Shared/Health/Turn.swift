@@ -25,7 +25,7 @@ package struct Turn: Hashable, Sendable {
     package var stopsMaster: Bool = true
     /// The machine on which the holding command runs; empty for announced work.
     package var holder: String = ""
-    /// What a command needs in order to go on with the work, or to see that its holder has ended.
+    /// With these entries a command goes on with the work, or sees that its holder has ended.
     package var record: [String: String] = [:]
     package var began: Double = 0
     /// After this time the turn is overdue. It does not end then.

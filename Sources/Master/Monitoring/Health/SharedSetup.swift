@@ -1,4 +1,4 @@
-// What all masters of a cluster should have in common, as the verdict compares it: the build, the keys and the flags.
+// The verdict compares the build, the keys and the flags, which all masters of a cluster should share.
 import API
 import Identity
 import MasterSetup

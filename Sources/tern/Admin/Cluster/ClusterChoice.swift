@@ -5,7 +5,7 @@ import Machine
 import Operations
 import Program
 
-/// What a command needs of its cluster, and the flags that name one.
+/// A command states here which access it needs, and which flags name its cluster.
 package struct ClusterRequest {
     package enum Need: Sendable {
         /// The cluster's keys, which only a master or an identity directory has.

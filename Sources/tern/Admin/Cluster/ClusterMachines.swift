@@ -73,7 +73,7 @@ struct ClusterMachines {
         try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
     }
 
-    /// What is wrong with masters and nodes, by one look. A state that an operator has chosen is no trouble.
+    /// Looks once for troubles of masters and nodes. A state that an operator has chosen is no trouble.
     func troubles() async throws -> [Finding] {
         troubles(try await connection.masterFacts(identity: identity), try await nodes())
     }

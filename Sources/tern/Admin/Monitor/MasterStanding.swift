@@ -1,4 +1,4 @@
-// What each master says of itself, and the verdict. With the cluster's keys, each master is asked directly. With a
+// Collects each master's status, and the verdict. With the cluster's keys, each master is asked directly. With a
 // kubeconfig, the one master that answers asks the others.
 import API
 import Health

@@ -1,4 +1,4 @@
-// What a reboot keeps in the cluster's turn, so that any master can finish it. No I/O.
+// A reboot keeps this record in the cluster's turn, so that any master can finish it. No I/O.
 
 struct RebootRecord: Hashable {
     /// The machines that have not been rebooted yet, by their names in lower case.

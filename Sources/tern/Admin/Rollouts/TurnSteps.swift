@@ -1,4 +1,4 @@
-// What an operator does with the cluster's turn: look at it, ask whether a machine may go, announce work, and release it.
+// An operator looks at the cluster's turn, asks whether a machine may go, announces work, and releases the turn.
 // These need only the API.
 import API
 import APIClient
