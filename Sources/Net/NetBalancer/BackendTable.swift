@@ -52,9 +52,11 @@ package enum BackendHealth: Hashable, Sendable {
 package struct BackendTable: Sendable {
     /// Probes in a row that must succeed before a failed backend is active again.
     package static let recoveryProbes = 2
-    /// The number of failed probes, about 3 s, after which a backend that refuses connections loses its existing ones.
-    /// A stopping server accepts no new connections but still answers the requests in flight.
+    /// A stopping server refuses new connections but still answers the requests in flight. It keeps its connections
+    /// for so many failed probes, about 3 s, after its last refusal.
     package static let drainingProbes = 10
+    /// A backend that goes on refusing loses its connections after so many probes, which outlast a planned stop.
+    package static let drainingProbesMax: Int = 500
 
     /// So many probes follow each other quickly when a backend is cut off. They outlast an election.
     package static let urgentProbes: Int = 25
@@ -74,11 +76,16 @@ package struct BackendTable: Sendable {
         var isCutOff: Bool { cutOffProbes > 0 }
         /// Whether the balancer has closed this backend's connections since the backend failed.
         var isDisconnected = false
-        /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
-        var probesSinceRefusal: Int?
+        /// The failed probes since the backend's first and last refused connection; nil if it has not refused one.
+        var probesSinceRefusal: (first: Int, last: Int)?
 
-        /// Whether the backend began to refuse connections so recently that it may still be finishing requests.
-        var isDraining: Bool { probesSinceRefusal.map { $0 < BackendTable.drainingProbes } ?? false }
+        /// Whether the backend's machine is alive, and its server may still be finishing requests.
+        var isDraining: Bool {
+            probesSinceRefusal.map {
+                $0.last < BackendTable.drainingProbes && $0.first < BackendTable.drainingProbesMax
+            }
+                ?? false
+        }
 
         /// Whether the backend has not failed and passed its last probe.
         var isHealthy: Bool { state != .failed && failures == 0 }
@@ -156,12 +163,12 @@ package struct BackendTable: Sendable {
     /// Records that a backend refused a connection. It gets no new ones, but keeps its existing ones for now. Returns
     /// whether this is the first refusal since it last answered.
     @discardableResult package mutating func refused(_ backend: Backend) -> Bool {
-        let isFirst = rows[backend]?.probesSinceRefusal == nil
+        let earlier = rows[backend]?.probesSinceRefusal
         rows[backend]?.state = .failed
         rows[backend]?.successes = 0
         rows[backend]?.failures += 1
-        if isFirst { rows[backend]?.probesSinceRefusal = 0 }
-        return isFirst
+        rows[backend]?.probesSinceRefusal = (earlier?.first ?? 0, 0)
+        return earlier == nil
     }
 
     /// Records a failed connection attempt other than a refusal. The next probe decides whether the backend has failed.
@@ -182,7 +189,8 @@ package struct BackendTable: Sendable {
                 rows[backend]?.failures += health == .replaced ? probeFailuresMax : 1
                 if (rows[backend]?.failures ?? 0) >= probeFailuresMax { rows[backend]?.state = .failed }
                 rows[backend]?.successes = 0
-                rows[backend]?.probesSinceRefusal? += 1
+                rows[backend]?.probesSinceRefusal?.first += 1
+                rows[backend]?.probesSinceRefusal?.last += 1
             }
         }
         return selectBackendsToDisconnect()

@@ -111,7 +111,10 @@ extension Balancer {
                 returned.contains($0.backend) && ($0.responseWait.waitingSince ?? .distantFuture) <= cutoff
             }
         }
-        for connection in stalled { Self.reset(connection.channel) }
+        for connection in stalled
+        where !streams(connection.backend).contains(connection.channel.localAddress?.port ?? 0) {
+            Self.reset(connection.channel)
+        }
     }
 
     private func checkHealth(_ backend: Backend, _ limit: TimeAmount) async -> BackendHealth {

@@ -1,7 +1,7 @@
 // A TCP load balancer; TLS passes through. If a backend does not accept a connection, the next one is tried. A backend
-// that stays silent while others respond loses its connections, so that clients reconnect to a healthy one. A backend
-// that only refuses new connections keeps its existing ones while it shuts down. Both directions use backpressure, so
-// buffers are bounded, and no client can take all connection slots.
+// that stays silent while others respond loses its connections, so that clients reconnect to a healthy one. It keeps
+// the streams that no client could resume. A backend that only refuses new connections keeps all while it shuts down.
+// Both directions use backpressure, so buffers are bounded, and no client can take all connection slots.
 import Glibc
 import Logging
 import NIOCore
@@ -44,6 +44,9 @@ package final class Balancer: Sendable {
     /// Checks a backend's health within the given time. Without a probe, the balancer only tries a TCP connection.
     package typealias Probe = @Sendable (Backend, TimeAmount) async -> BackendHealth
 
+    /// Returns this machine's ports of the connections to a backend that carry a stream which cannot be resumed.
+    package typealias Streams = @Sendable (Backend) -> Set<Int>
+
     /// The state of the rounds of probes: none has started yet, one is running, or the next one is scheduled.
     enum Round { case none, running, waiting(Scheduled<Void>) }
 
@@ -73,6 +76,7 @@ package final class Balancer: Sendable {
     /// Runs the probes' tasks. If nil, they run on the threads that all tasks share.
     let executor: (any TaskExecutor)?
     let probe: Probe?
+    let streams: Streams
     let state: Mutex<State>
     private let connectionLimiter: ConnectionLimiter
     private let logger: Logger
@@ -82,8 +86,9 @@ package final class Balancer: Sendable {
         backends: [Backend], configuration: BalancerConfiguration = BalancerConfiguration(),
         listenGroup: any EventLoopGroup,
         connectGroup: (any EventLoopGroup)? = nil, executor: (any TaskExecutor)? = nil, probe: Probe? = nil,
-        logger: Logger
+        streams: @escaping Streams = { _ in [] }, logger: Logger
     ) {
+        self.streams = streams
         self.configuration = configuration
         self.listenGroup = listenGroup
         self.connectGroup = connectGroup ?? listenGroup
@@ -131,8 +136,15 @@ package final class Balancer: Sendable {
     /// Sets new backends; connections to removed ones are closed.
     package func replace(_ backends: [Backend]) {
         let removed = state.withLock { $0.table.replace(backends) }
-        for backend in removed { closeConnections(of: backend) }
+        for backend in removed { closeConnections(of: backend, sparing: []) }
     }
+
+    /// Closes the listeners, and goes on to serve the open connections.
+    package func stopListening() {
+        for listener in state.withLock({ exchange(&$0.listeners, with: []) }) { listener.close(promise: nil) }
+    }
+
+    package var connectionCount: Int { state.withLock { $0.connections.count } }
 
     package func stop() async {
         let channels = state.withLock { state in
@@ -241,13 +253,13 @@ package final class Balancer: Sendable {
     func disconnectFailed(_ backends: [Backend]) {
         for backend in backends {
             logger.info("backend failed", metadata: ["backend": "\(backend)"])
-            closeConnections(of: backend)
+            closeConnections(of: backend, sparing: streams(backend))
         }
     }
 
-    private func closeConnections(of backend: Backend) {
+    private func closeConnections(of backend: Backend, sparing ports: Set<Int>) {
         let channels = state.withLock { $0.connections.values.filter { $0.backend == backend }.map(\.channel) }
-        for channel in channels { Self.reset(channel) }
+        for channel in channels where !ports.contains(channel.localAddress?.port ?? 0) { Self.reset(channel) }
     }
 
     /// Closes a connection to a backend, and discards the bytes that it has not received. After an ordinary close the

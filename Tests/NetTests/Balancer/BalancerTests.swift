@@ -91,6 +91,31 @@ private final class Listener: ChannelInboundHandler, Sendable {
     }
 
     @Test(.timeLimit(.minutes(5)))
+    func `a stream waits for a frozen backend, while its other clients reconnect`() async throws {
+        let (first, one) = try await server("one")
+        let (second, two) = try await server("two")
+        let (frozen, isStream) = (Mutexed<Set<Backend>>([]), Mutexed(true))
+        var configuration = BalancerConfiguration()
+        (configuration.probeInterval, configuration.idleProbeInterval) = (.milliseconds(5), .milliseconds(5))
+        let balancer = Balancer(
+            backends: [one, two], configuration: configuration, listenGroup: group,
+            probe: { backend, _ in frozen.value.contains(backend) ? .failed : .healthy },
+            streams: { _ in isStream.value ? Set(1...65535) : [] }, logger: Logger(label: "test"))
+        let (client, listener) = try await connect(try await balancer.listen(host: "127.0.0.1", port: 0))
+        let own = listener.name == "one" ? one : two
+        frozen.value = [own]
+        try await eventually { balancer.backends.contains { $0.backend == own && $0.state == .failed } }
+        frozen.value = []
+        try await eventually { balancer.backends.allSatisfy { $0.state != .failed } }
+        try await client.writeAndFlush(ByteBuffer(string: "echo"))
+        try await eventually("the stream goes on") { listener.name.hasSuffix("echo") }
+        (isStream.value, frozen.value) = (false, [own])
+        try await eventually { !client.isActive }
+        await balancer.stop()
+        for channel in [first, second] { try await channel.close() }
+    }
+
+    @Test(.timeLimit(.minutes(5)))
     func `a connection that the balancer gives up is reset, so that no late request arrives on it`() async throws {
         let isReset = Mutexed(false)
         let onError: @Sendable (any Error) -> Void = {
@@ -205,7 +230,7 @@ private final class Listener: ChannelInboundHandler, Sendable {
 }
 
 /// A value behind a lock that closures may share.
-private final class Mutexed<Value: Sendable>: Sendable {
+final class Mutexed<Value: Sendable>: Sendable {
     private let state: Mutex<Value>
     init(_ value: Value) { state = Mutex(value) }
     func change(_ body: (inout Value) -> Void) { state.withLock { body(&$0) } }

@@ -23,13 +23,17 @@ package final class ClientCall: Sendable {
     let body: BodyBuffer
     /// Whether the deadline also covers the response body, and not only the head.
     private let deadlineCoversBody: Bool
+    /// Whether the call ends when it gets a connection, without a request.
+    let onlyConnects: Bool
     private let state = Mutex(State())
 
     static let attemptsMax = 3
 
     package init(
-        _ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, deadlineCoversBody: Bool
+        _ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, deadlineCoversBody: Bool,
+        onlyConnects: Bool = false
     ) {
+        self.onlyConnects = onlyConnects
         self.request = request
         self.headers = headers
         self.deadlineCoversBody = deadlineCoversBody

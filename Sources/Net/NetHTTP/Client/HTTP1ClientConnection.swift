@@ -69,6 +69,8 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
         self.context = context
         let channel = context.channel
         idleTimer = PhaseTimer(eventLoop: context.eventLoop) { channel.close(promise: nil) }
+        // The call for which the connection was dialled may have gone elsewhere.
+        idleTimer?.start(idleTimeout)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {

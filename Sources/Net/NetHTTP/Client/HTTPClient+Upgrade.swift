@@ -36,6 +36,10 @@ extension HTTPClient {
     /// `host:port`). If the server declines, its status, headers and body are returned, so that the caller can relay
     /// them.
     package func upgrade(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPUpgradeResponse {
+        try await onSomeRoute(request, isPooled: false, upgradeOnOneRoute)
+    }
+
+    private func upgradeOnOneRoute(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPUpgradeResponse {
         let headers = try finalHeaders(request)
         let bytesMax = request.responseBytesMax ?? (1 << 20)
         let pendingResult = OneShotResult<HTTPUpgradeResponse>()

@@ -16,6 +16,7 @@ package final class HTTPClient: Sendable {
     package let configuration: HTTPClientConfiguration
     let group: any EventLoopGroup
     let logger: Logger
+    let routeFailures: RouteFailures = RouteFailures()
     private let state = Mutex(State())
 
     package init(
@@ -45,11 +46,29 @@ package final class HTTPClient: Sendable {
     private func begin(
         _ request: HTTPClientRequest, deadlineCoversBody: Bool
     ) async throws(HTTPClientError) -> HTTPClientStream {
-        let call = ClientCall(
-            request, headers: try finalHeaders(request), bufferBytesMax: configuration.bodyBufferBytesMax,
-            deadlineCoversBody: deadlineCoversBody)
-        let timeout = request.timeout ?? configuration.responseTimeout
-        let outcome = await withTaskCancellationHandler {
+        let headers = try finalHeaders(request)
+        return try await onSomeRoute(request, isPooled: true) { (routed) async throws(HTTPClientError) in
+            let call = ClientCall(
+                routed, headers: headers, bufferBytesMax: configuration.bodyBufferBytesMax,
+                deadlineCoversBody: deadlineCoversBody)
+            return try await perform(call, within: routed.timeout ?? configuration.responseTimeout).get()
+        }
+    }
+
+    /// Returns nil once the request's pool has a connection for it, and sends nothing.
+    func connect(for request: HTTPClientRequest, by deadline: NIODeadline) async -> HTTPClientError? {
+        let call = ClientCall(request, headers: [], bufferBytesMax: 1, deadlineCoversBody: false, onlyConnects: true)
+        if case .failure(let error) = await perform(call, within: deadline - .now()) { return error }
+        return nil
+    }
+
+    func hasFreeConnection(for request: HTTPClientRequest) -> Bool {
+        let key = dialKey(for: request)
+        return state.withLock { $0.pools[key].map { !$0.idle.isEmpty || !$0.http2.isEmpty } ?? false }
+    }
+
+    private func perform(_ call: ClientCall, within timeout: TimeAmount) async -> ClientCall.Outcome {
+        await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 call.wait(continuation)
                 call.setDeadline(
@@ -61,7 +80,6 @@ package final class HTTPClient: Sendable {
         } onCancel: {
             call.fail(.closed("cancelled by the caller"))
         }
-        return try outcome.get()
     }
 
     private func dialKey(for request: HTTPClientRequest) -> DialKey {
@@ -88,6 +106,9 @@ package final class HTTPClient: Sendable {
         }
         for step in steps {
             switch step {
+            case .execute(let call, let connection) where call.onlyConnects:
+                updatePool(key) { $0.released(connection) }
+                call.received(status: 0, headers: [:], version: 0)
             case .execute(let call, let connection): connection.execute(call)
             case .fail(let call, let error): call.fail(error)
             case .dial: dial(key)

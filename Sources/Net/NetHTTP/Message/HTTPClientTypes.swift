@@ -87,6 +87,11 @@ package struct HTTPEndpoint: Sendable, Hashable {
     /// The address to dial instead of `host:port`, which are then used only for the Host header and the certificate
     /// check.
     package var via: HTTPRoute?
+    /// Further routes to servers of the same name. The client tries them if `via` gives no connection.
+    package var fallbacks: [HTTPRoute] = []
+    /// Whether the servers are probably dead. The client then waits only briefly for a connection, and does not try a
+    /// route again that has failed recently.
+    package var isDoubtful: Bool = false
 
     package init(host: String, port: Int, isSecure: Bool, unixPath: String? = nil, via: HTTPRoute? = nil) {
         self.host = host

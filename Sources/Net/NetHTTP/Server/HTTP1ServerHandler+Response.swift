@@ -20,7 +20,7 @@ extension HTTP1ServerHandler: ResponseSink {
         switch operation {
         case .complete(let response): sendComplete(response, active)
         case .head(let status, let headers, let isPaced):
-            self.isPaced = isPaced
+            (self.isPaced, latestRequestAt) = (isPaced, nil)
             sendHead(status, headers, active)
         case .data(let bytes): sendData(bytes, active)
         case .end: sendEnd(active)
@@ -153,6 +153,7 @@ extension HTTP1ServerHandler: ResponseSink {
         context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
         self.active = nil
         phase = .upgraded
+        configuration.upgraded?.add(context.channel)
         do {
             let pipeline = context.pipeline.syncOperations
             let raw = try RawHandler.install(on: context.channel)

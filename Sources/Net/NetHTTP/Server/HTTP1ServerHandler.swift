@@ -82,6 +82,8 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var completedWritesAtLastCheck = 0
     /// Whether the latest response is paced. This outlasts `active`, because the client may still be reading it.
     var isPaced = false
+    /// When the latest request arrived; nil once its response has turned out to be a stream without a known end.
+    var latestRequestAt: NIODeadline?
     /// Whether bytes have arrived since the end of the last request.
     private var hasPartialRequest = false
     /// Whether NIO asked to read the socket while `mayRead` was false.
@@ -222,6 +224,9 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
             connection.isDraining = true
             if phase == .idle { timer?.start(Self.idleTimeoutWhileStopping) }
         }
+        if let query = event as? WorkQuery, phase == .body || phase == .serving || phase == .lingering {
+            latestRequestAt.map(query.note)
+        }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -252,7 +257,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 // Receiving requests.
 extension HTTP1ServerHandler {
     private func receiveHead(_ head: HTTPRequestHead) {
-        incoming = IncomingRequest(head: head)
+        (incoming, latestRequestAt) = (IncomingRequest(head: head), .now())
         if phase == .idle || phase == .head { enter(.body) }
         let length = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
         guard length > 0 || head.headers.contains(name: "transfer-encoding") else { return }

@@ -61,9 +61,13 @@ final class HTTP2ServerConnection: HTTP2Service {
             }
         case .pingAnswered: if isStopping { markDrained() }
         case .user(is ServerStopping): stop()
+        case .user(let query as WorkQuery):
+            for stream in http2?.streams.values ?? [:].values {
+                (stream.handler as? HTTP2ServerStream)?.unfinishedSince.map(query.note)
+            }
         case .ended:
             for timer in [idleTimer.take(), stallTimer.take(), bodyTimer.take()] { timer?.stop() }
-            (http2, context, state.onCertificateExpiry) = (nil, nil, {})
+            (http2, context, state.onDismissal) = (nil, nil, {})
         case .user, .handshakeCompleted, .failed: break
         }
     }
@@ -87,7 +91,7 @@ final class HTTP2ServerConnection: HTTP2Service {
         bodyTimer = PhaseTimer(eventLoop: eventLoop) { [self] in refuseTimedOutBodies() }
         // The first request must come soon, as over HTTP/1.1.
         idleTimer?.start(min(configuration.idleTimeout, configuration.headerTimeout))
-        state.onCertificateExpiry = { [self] in scheduleStop() }
+        state.onDismissal = { [self] in scheduleStop() }
         // The server began to stop while this connection was being set up.
         if state.shared.stopping.isSet { scheduleStop() }
     }

@@ -33,6 +33,8 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
     private var writer: HTTPResponseWriter?
     /// Resets the stream if the client is still sending some time after the response has ended.
     private var lingerTimer: Scheduled<Void>?
+    /// When the request arrived; nil once its response has turned out to be a stream without a known end.
+    private(set) var unfinishedSince: NIODeadline? = .now()
 
     init(_ stream: HTTP2Stream, _ connection: HTTP2ServerConnection) {
         self.stream = stream
@@ -158,6 +160,7 @@ extension HTTP2ServerStream: ResponseSink {
         case (.complete(let response), .serving): send(response, writer)
         case (.head(let status, let headers, let isPaced), .serving):
             if isPaced { stream.markPaced() }
+            unfinishedSince = nil
             state = .streaming
             sendHead(status, headers, length: nil, isLast: false)
         case (.data(let bytes), .streaming) where !isHeadRequest: stream.send(bytes)

@@ -24,11 +24,13 @@ package final class HTTPServer: Sendable {
         var listener: (any Channel)?
         var connections: [ObjectIdentifier: any Channel] = [:]
         /// Set at the end of the grace period, and refuses new connections. `shared.stopping` is set at its start.
+        var silent: SilentListener?
         var isStopped = false
     }
 
     /// How long a closing listener still accepts the connections in its backlog.
     private static let backlogGracePeriod = TimeAmount.seconds(1)
+    private static let workInterval: TimeAmount = .milliseconds(50)
 
     private let shared: SharedServerState
     private let group: any EventLoopGroup
@@ -48,11 +50,14 @@ package final class HTTPServer: Sendable {
     /// Connections that are open now.
     package var connectionCount: Int { state.withLock { $0.connections.count } }
 
-    /// Binds and serves; returns the bound port.
-    package func start() async throws(HTTPServerStartError) -> Int {
+    /// Binds and serves; returns the bound port. If `socket` is given, the server takes over that bound socket instead.
+    package func start(socket: CInt? = nil) async throws(HTTPServerStartError) -> Int {
         let configuration = shared.configuration
         do {
-            let listener = try await bootstrap().bind(host: configuration.host, port: configuration.port).get()
+            let binding =
+                socket.map { bootstrap().withBoundSocket($0) }
+                ?? bootstrap().bind(host: configuration.host, port: configuration.port)
+            let listener = try await binding.get()
             state.withLock { $0.listener = listener }
             return listener.localAddress?.port ?? configuration.port
         } catch {
@@ -120,24 +125,91 @@ package final class HTTPServer: Sendable {
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }
     }
 
-    /// Refuses new connections, asks clients to disconnect, gives requests `grace` to end, and then closes the
-    /// remaining connections.
-    package func stop(grace: TimeAmount) async {
+    /// Asks about this share of the present clients to reconnect, each in the response to its next request. No idle
+    /// connection is closed, so no request can cross the close.
+    package func shed(share: Double) { shared.shedding.begin(share: share) }
+
+    /// Closes the listener, and goes on to serve the open connections.
+    package func stopListening() async {
+        if let listener = state.withLock({ $0.listener.take() }) { await close(listener) }
+    }
+
+    /// Returns when no unfinished request is older than `age`, or at the deadline.
+    package func awaitRequests(olderThan age: TimeAmount, until deadline: NIODeadline) async {
+        while NIODeadline.now() < deadline, await work().contains(where: { $0.since ?? .distantFuture < .now() - age })
+        {
+            await pause(Self.workInterval)
+        }
+    }
+
+    /// Each connection with the arrival of its oldest unfinished request.
+    private func work(at local: String? = nil) async -> [(channel: any Channel, since: NIODeadline?)] {
+        let channels = connections(at: local)
+        let answers: [EventLoopFuture<NIODeadline?>] = channels.map { channel in
+            channel.eventLoop.submit {
+                let query = WorkQuery()
+                channel.pipeline.syncOperations.fireUserInboundEventTriggered(query)
+                return query.oldest
+            }
+        }
+        var work: [(channel: any Channel, since: NIODeadline?)] = []
+        for (channel, answer) in zip(channels, answers) {
+            do { work.append((channel, try await answer.get())) } catch { work.append((channel, nil)) }
+        }
+        return work
+    }
+
+    /// The connections to one of the machine's addresses, or all.
+    private func connections(at local: String?) -> [any Channel] {
+        let all = state.withLock { Array($0.connections.values) }
+        guard let local else { return all }
+        return all.filter { $0.localAddress.flatMap { splitAuthority(formatAddress($0)) }?.0 == local }
+    }
+
+    /// Refuses new connections, asks clients to disconnect, and closes the connections that remain after `grace`. A
+    /// connection with an unfinished request stays until that has its response, at most until `requestsEnd`.
+    package func stop(grace: TimeAmount, requestsEnd: NIODeadline = .distantPast) async {
         let deadline = NIODeadline.now() + grace
-        if let listener = state.withLock({ $0.listener }) { await close(listener) }
+        await stopListening()
+        await dismiss(at: nil, until: deadline, requestsEnd: requestsEnd)
+        state.withLock { ($0.isStopped, $0.silent) = (true, nil) }
+        await closeAll(connections(at: nil))
+    }
+
+    /// Ends the connections to an address that is about to move to another machine, as `stop` does. New clients of
+    /// that address get no answer instead of a refusal, so they try again a second later, and reach that machine.
+    package func vacate(_ address: String, grace: TimeAmount, requestsEnd: NIODeadline) async {
+        if let listener = state.withLock({ $0.listener }) {
+            do {
+                let silent = try await listener.eventLoop.submit { try SilentListener(at: address, beside: listener) }
+                    .get()
+                state.withLock { $0.silent = silent }
+            } catch {
+                shared.logger.warning("clients of \(address) may be cut off: \(error)")
+            }
+        }
+        // A handshake that has begun needs a round trip.
+        await pause(Self.workInterval)
+        await dismiss(at: address, until: .now() + grace, requestsEnd: requestsEnd)
+        await closeAll(connections(at: address))
+    }
+
+    private func dismiss(at local: String?, until deadline: NIODeadline, requestsEnd: NIODeadline) async {
         shared.stopping.set()
-        let connections = state.withLock { Array($0.connections.values) }
-        for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }
-        while connectionCount > 0 && NIODeadline.now() < deadline {
-            await pause(.milliseconds(10))
+        dismissClients()
+        while !connections(at: local).isEmpty && NIODeadline.now() < deadline { await pause(.milliseconds(10)) }
+        while NIODeadline.now() < requestsEnd, case let work = await work(at: local),
+            work.contains(where: { $0.since != nil })
+        {
+            for (channel, since) in work where since == nil { channel.close(promise: nil) }
+            await pause(Self.workInterval)
         }
-        let remaining = state.withLock { state in
-            state.isStopped = true
-            return Array(state.connections.values)
-        }
-        // Starts all closes before awaiting any, because each may wait for its peer.
-        for channel in remaining { channel.close(promise: nil) }
-        for channel in remaining { await closeAndWait(channel) }
+    }
+
+    /// Starts all closes before awaiting any, because each may wait for its peer.
+    private func closeAll(_ channels: [any Channel]) async {
+        for channel in channels { channel.close(promise: nil) }
+        for channel in channels { await closeAndWait(channel) }
     }
 
     /// Closes the listener as soon as every accepted connection has a handler, or after `backlogGracePeriod`.

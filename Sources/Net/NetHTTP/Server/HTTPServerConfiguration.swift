@@ -71,6 +71,10 @@ package struct HTTPServerConfiguration: Sendable {
     /// The limit on the bytes of a rejected body that are read and dropped, so that the client gets to read the error
     /// response.
     package var discardBytesMax = 64 << 20
+    /// The chance that a request over HTTP/2 makes the server ask its client to reconnect.
+    package var goAwayChance: Double = 0
+    /// If set, it lists the connections that have left HTTP.
+    package var upgraded: UpgradedConnections?
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
     /// Makes the response to requests that never reach the service (400, 408, 413, 429, 431).

@@ -20,6 +20,7 @@ struct SharedServerState: Sendable {
     let logger: Logger
     let date = HTTPDate()
     let stopping = StopFlag()
+    let shedding: Shedding = Shedding()
     /// The memory budget for the bodies of admitted requests.
     let bodyBudget: FairBudget
     /// The smaller budget for bodies that arrive before the service has admitted their request.
@@ -44,13 +45,24 @@ final class ServerConnectionState {
     var clientCertificateFailure: String?
     /// Whether the connection will close soon, so that the client must send further requests on another one.
     var isDraining = false
-    /// Called when a request finds the client's certificate expired. The client must reconnect.
-    var onCertificateExpiry: () -> Void = {}
+    /// Called when a request finds that the client must reconnect: its certificate has expired, or it is shed.
+    var onDismissal: () -> Void = {}
+    private var sheddingRound: Int
 
     init(shared: SharedServerState, remoteAddress: String, isSecure: Bool) {
         self.shared = shared
         self.remoteAddress = remoteAddress
         self.isSecure = isSecure
+        sheddingRound = shared.shedding.currentRound
+    }
+
+    private func shedIfPicked(version: Int) {
+        let chance = shared.configuration.goAwayChance
+        let isPicked =
+            shared.shedding.picks(&sheddingRound) || (version == 2 && chance > 0 && Double.random(in: 0..<1) < chance)
+        guard isPicked, !isDraining else { return }
+        isDraining = true
+        onDismissal()
     }
 
     /// Checks the certificate's expiry on each request, because a connection can outlive it.
@@ -64,7 +76,7 @@ final class ServerConnectionState {
             return
         }
         isDraining = true
-        onCertificateExpiry()
+        onDismissal()
     }
 
     /// Builds a request from its head; nil if the target cannot be decoded.
@@ -79,6 +91,7 @@ final class ServerConnectionState {
         request.version = version
         request.remoteAddress = remoteAddress
         checkCertificate()
+        shedIfPicked(version: version)
         request.clientCertificate = clientCertificate
         request.clientCertificateFailure = clientCertificateFailure
         request.isSecure = isSecure
