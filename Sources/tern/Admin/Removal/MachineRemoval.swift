@@ -44,6 +44,13 @@ package struct MachineRemoval {
         {
             return printLine("\(name) is removed, since \(time).")
         }
+        if !isLost, let master = roster.master(name), try machine.settings(.master)?["--name"] == master.name,
+            try ownHost(machine) != master.host
+        {
+            throw CommandFailure(
+                "nothing was changed: \(name) now runs at \(master.host), so this machine was replaced or is a copy. "
+                    + "To erase it, run 'tern stop' and add --local")
+        }
         switch try roster.removal(of: name, isLost: isLost, ownHost: target.master == nil ? nil : try ownHost(machine))
         {
         case .ownMaster: try await removeOwnMaster(roster, cluster, machine)
