@@ -17,7 +17,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos", "Drill",
     "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
-    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "Program", "Machine",
+    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy", "Program", "Machine",
     "DevCluster", "Admin", "Services", "Commands"
 ]
 
@@ -302,7 +302,8 @@ let package = Package(
         module(
             "Sources/Worker/Supervision",
             uses: """
-                API CLinux CRI Fencing Health Kubelet NetHTTP NodeHost NodeSetup NodeTrials Pods System Logging NIOCore
+                API CLinux CRI Fencing Health Kubelet NetHTTP NodeHost NodeSetup NodeTrials Pods ProcessLog System Logging
+                NIOCore
                 """),
         module(
             "Sources/Worker/NetworkAgents",
@@ -311,9 +312,15 @@ let package = Package(
                 NIOCore
                 """),
         module(
+            "Sources/Worker/NodeProxy",
+            uses: """
+                API APIClient DNSServer Health Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeSetup
+                NodeTrials ProcessLog Proxy System Logging NIOCore
+                """),
+        module(
             "Sources/Worker/Worker",
             uses: """
-                API APIClient CRI DNSServer Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeHost NodeSetup
+                API APIClient CRI Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeHost NodeSetup
                 NodeTrials Pods ProcessLog Proxy Supervision System Tracing Logging NIOCore
                 """),
         // The program
@@ -343,8 +350,8 @@ let package = Package(
             uses: """
                 API APIServer Access Admin Admission CLinux Controllers DevCluster Drill Envtest Identity KVCore KVEtcd
                 KVGateway KVReplica LocalHosts Machine Master MasterSetup Monitoring NetBalancer NetHTTP NetPKI Network
-                NodeSetup NodeTrials Objects Operations ProcessLog Program Raft Scheduler Supervision System Tracing
-                Worker ArgumentParser Logging NIOCore NIOPosix
+                NodeProxy NodeSetup NodeTrials Objects Operations ProcessLog Program Raft Scheduler Supervision System
+                Tracing Worker ArgumentParser Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Commands",

@@ -31,13 +31,21 @@ import Testing
         return port
     }
 
+    /// Opens the sockets, and passes them to a new holder, as a worker does.
+    private func hold(_ places: [ListenEndpoint], _ keeper: SocketKeeper) throws -> [ListenEndpoint: Int32] {
+        let sockets = try keeper.open(places)
+        keeper.release()
+        _ = try keeper.startHolder(["sleep", "600"], sockets)
+        return sockets
+    }
+
     private func service(
         _ places: [ListenEndpoint], _ keeper: SocketKeeper, _ port: Int, _ group: MultiThreadedEventLoopGroup
     ) async throws -> DNSService {
         let service = DNSService(
             configuration: DNSConfiguration(host: "127.0.0.1", port: port, upstreams: []),
             zone: SharedZone(try ZoneTests.zone(), isComplete: true), group: group, logger: logger)
-        let sockets = try keeper.open(places)
+        let sockets = try hold(places, keeper)
         try await service.start([(try #require(sockets[places[0]]), try #require(sockets[places[1]]))])
         return service
     }
@@ -71,8 +79,8 @@ import Testing
         let places = try ports.map { try ListenEndpoint(.udp, host: "127.0.0.1", port: $0) }
         try await withFolder { folder in
             let keeper = SocketKeeper(file: "\(folder)/sockets.pid", logger: logger)
-            for socket in try keeper.open([places[0]]).values { close(socket) }
-            for socket in try keeper.open([places[1]]).values { close(socket) }
+            for socket in try hold([places[0]], keeper).values { close(socket) }
+            for socket in try hold([places[1]], keeper).values { close(socket) }
             // The first address is free again.
             let other = SocketKeeper(file: "\(folder)/other.pid", logger: logger)
             for socket in try other.open([places[0]]).values { close(socket) }

@@ -35,13 +35,11 @@ package final class DNSService: Sendable {
     static let connectionsMax = 1000
 
     private let configuration: DNSConfiguration
-    private let zone: SharedZone
-    private let group: any EventLoopGroup
     private let forwarder: DNSForwarder
     private let logger: Logger
     private let channels = Mutex<[any Channel]>([])
-    /// Nil until `start` has finished.
-    private let resolver = Mutex<DNSResolver?>(nil)
+    private let loop: any EventLoop
+    private let resolver: DNSResolver
 
     /// Upstream queries are sent from `forwardGroup`, whose threads may be in another network namespace.
     package init(
@@ -49,26 +47,23 @@ package final class DNSService: Sendable {
         forwardGroup: (any EventLoopGroup)? = nil, logger: Logger
     ) {
         self.configuration = configuration
-        self.zone = zone
-        self.group = group
+        loop = group.next()
         self.logger = logger
         forwarder = DNSForwarder(
             upstreams: configuration.upstreams, attemptTimeout: configuration.upstreamTimeout,
             loop: (forwardGroup ?? group).next(), logger: logger)
+        resolver = DNSResolver(zone: zone, forwarder: forwarder, loop: loop)
     }
 
     /// Switches to other upstream servers and clears the cache, because names may resolve differently in another
     /// network.
     package func use(upstreams: [String]) {
         forwarder.use(upstreams)
-        resolver.withLock { $0 }?.clearCache()
+        resolver.clearCache()
     }
 
-    /// Call this after `start`.
     package func use(_ additions: DNSAdditions) {
-        guard let resolver = resolver.withLock({ $0 }),
-            resolver.additions.withLock({ exchange(&$0, with: additions) }) != additions
-        else { return }
+        guard resolver.additions.withLock({ exchange(&$0, with: additions) }) != additions else { return }
         for entry in additions.malformed {
             logger.warning("dns: an annotation of kube-dns has a malformed entry: \(entry.debugDescription)")
         }
@@ -79,9 +74,7 @@ package final class DNSService: Sendable {
     /// Starts listening on UDP and TCP. Throws if an address cannot be bound. `sockets`, if given, has a pair of bound
     /// sockets for each of the configured hosts; the service takes ownership of them.
     package func start(_ sockets: [(datagrams: CInt, streams: CInt)]? = nil) async throws {
-        let loop = group.next()
-        let resolver = DNSResolver(zone: zone, forwarder: forwarder, loop: loop)
-        let port = configuration.port
+        let (loop, resolver, port) = (loop, resolver, configuration.port)
         for (index, host) in configuration.hosts.enumerated() {
             // Create the socket on the loop's thread, because a socket belongs to the network namespace of its creator.
             let udp = try await loop.flatSubmit {
@@ -99,7 +92,6 @@ package final class DNSService: Sendable {
             }.get()
             channels.withLock { $0.append(tcp) }
         }
-        self.resolver.withLock { $0 = resolver }
     }
 
     private static func udpBootstrap(_ loop: any EventLoop, _ resolver: DNSResolver) -> DatagramBootstrap {
@@ -147,7 +139,7 @@ package final class DNSService: Sendable {
                 logger.debug("dns: \(error)")
             }
         }
-        await resolver.withLock { $0 }?.drain()
+        await resolver.drain()
         for channel in openChannels {
             do { try await channel.close() } catch { logger.debug("dns: closing: \(error)") }
         }

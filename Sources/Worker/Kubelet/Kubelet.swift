@@ -37,7 +37,7 @@ package final class Kubelet: Sendable {
 
     /// `events` lets the kubelet notice a container's exit at once. `onPodCIDRs` is called when the node's pod CIDRs
     /// change, `onHostPorts` when the host ports change, and `onNetworkedPods` when the pods with a network, their
-    /// addresses or their labels change. No container starts before `admitPod` has returned for its pod. The node's
+    /// addresses or their labels change. `onPodAddresses` gets the addresses of the running pods. No container starts before `admitPod` has returned for its pod. The node's
     /// Lease is renewed on `urgent`, through `leaseClient` if given.
     package init(
         configuration: KubeletConfiguration, client: any ObjectClient, runtime: any ContainerRuntime,
@@ -49,6 +49,7 @@ package final class Kubelet: Sendable {
         onPodCIDRs: @escaping @Sendable ([String]) -> Void = { _ in },
         onHostPorts: @escaping @Sendable ([HostPort]) -> Void = { _ in },
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
+        onPodAddresses: @escaping @Sendable (Set<IPAddress>) -> Void = { _ in },
         admitPod: @escaping @Sendable (NetworkedPod) async throws -> Void = { _ in }
     ) throws(PKIError) {
         // Use a separate connection for runtime events, because their stream stays open as long as the kubelet runs.
@@ -70,7 +71,7 @@ package final class Kubelet: Sendable {
             logger: logger, fence: fence, admitPod: admitPod)
         let loop = KubeletLoop(
             executor: executor, relistEvery: configuration.relistEvery, logger: logger, onHostPorts: onHostPorts,
-            onNetworkedPods: onNetworkedPods)
+            onNetworkedPods: onNetworkedPods, onPodAddresses: onPodAddresses)
         self.executor = executor
         self.loop = loop
         let stats = StatsCollector(executor: executor, loop: loop, logger: logger)
@@ -167,6 +168,8 @@ package final class Kubelet: Sendable {
             logger.debug("failed to set the kubelet's OOM score", metadata: ["error": "\(error)"])
         }
     }
+
+    package var isShuttingDown: Bool { loop.isShuttingDown }
 
     /// Ends `run`; containers keep running.
     package func stop() { loop.stop() }

@@ -12,37 +12,34 @@ import Proxy
 package struct NetworkUpkeep: Sendable {
     package let configuration: WorkerConfiguration
     package let tables: KeptTables
-    package let services: ServiceAgent
+    package let proxy: NodeProxyLink
     package let network: NetworkAgent
     package let hostPorts: HostPortAgent
-    let balancer: Balancer
     package let lastKnown: LastKnown
     package let group: any EventLoopGroup
     package let board: TrialBoard
     package let logger: Logger
 
     package init(
-        configuration: WorkerConfiguration, tables: KeptTables, services: ServiceAgent, network: NetworkAgent,
-        hostPorts: HostPortAgent, balancer: Balancer, lastKnown: LastKnown, group: any EventLoopGroup,
+        configuration: WorkerConfiguration, tables: KeptTables, proxy: NodeProxyLink, network: NetworkAgent,
+        hostPorts: HostPortAgent, lastKnown: LastKnown, group: any EventLoopGroup,
         board: TrialBoard, logger: Logger
     ) {
         self.configuration = configuration
         self.tables = tables
-        self.services = services
+        self.proxy = proxy
         self.network = network
         self.hostPorts = hostPorts
-        self.balancer = balancer
         self.lastKnown = lastKnown
         self.group = group
         self.board = board
         self.logger = logger
     }
 
-    /// Loads the tables for the Services that the node answers itself and against address spoofing by pods, and takes
-    /// over those that depend on the running pods, which the kubelet knows only once a master answers.
-    package func begin(_ client: any ObjectClient) throws {
+    /// Loads the table against address spoofing by pods, and takes over those that depend on the running pods, which
+    /// the kubelet knows only once a master answers.
+    package func begin(_ client: any ObjectClient) {
         board.recordEvents(through: client)
-        try services.own.begin()
         for family in configuration.network.families {
             for name in [PolicyScript.table, HostPortScript.table] {
                 do { try tables.adopt(TableID(family, name)) } catch {
@@ -60,13 +57,14 @@ package struct NetworkUpkeep: Sendable {
     /// Runs until the task is cancelled.
     package func run() async throws {
         let trials = TrialAgent(
-            configuration: configuration, services: services, network: network, board: board, logger: logger)
-        let masters = MasterPaths(balancer: balancer, members: { members }, group: group, board: board)
+            configuration: configuration, proxy: proxy, network: network, board: board, logger: logger)
+        let masters = MasterPaths(
+            failed: { proxy.report?.failedMasters ?? [] }, members: { members }, group: group, board: board)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await trials.run() }
             tasks.addTask { await masters.run() }
             tasks.addTask { try await keepComparing() }
-            tasks.addTask { try await keepSaving() }
+            tasks.addTask { try await lastKnown.keepSaving() }
             try await tasks.next()
             tasks.cancelAll()
         }
@@ -84,15 +82,6 @@ package struct NetworkUpkeep: Sendable {
             check.round()
             return SetupCheck.interval
         }
-    }
-
-    private func keepSaving() async throws {
-        try await Repeater.run {
-            lastKnown
-        } step: { known in
-            known.save() ? LastKnown.saveInterval : LastKnown.retryInterval
-        }
-        lastKnown.save()
     }
 }
 

@@ -17,8 +17,6 @@ final class SetupCheck {
     private let parts: NetworkUpkeep
     private let ownsMachineSettings = MachineSettings.isInHostNamespaces
     private var reader: RuleReader?
-    /// The kernel's generation of rules at the last round.
-    private var generation: UInt32?
     /// nil if the addresses must be read in any case.
     private var addressLosses: LinkLossMonitor?
     private var podWires: PodWires?
@@ -45,9 +43,10 @@ final class SetupCheck {
             problems["a pod's interface (kubectl delete pod \(pod))"] = "another program has deleted it"
         }
         for (table, failure) in parts.tables.failures { problems[table.part] = failure }
-        problems["the rules for Services"] = parts.services.failure
+        let proxy = parts.proxy.report
+        if proxy == nil { problems["the node proxy"] = "it does not run; the worker's log says why" }
         problems[NetworkAgent.routesPart] = parts.network.failure
-        parts.board.recordSetup(problems)
+        parts.board.recordSetup(problems, other: proxy?.setupFailure)
     }
 
     private static let addresses = "the addresses of the Services kubernetes and kube-dns"
@@ -63,9 +62,6 @@ final class SetupCheck {
     private func repairTables() throws {
         let reader = try self.reader ?? RuleReader()
         self.reader = reader
-        let current = try reader.generation()
-        if current != generation || parts.services.hasUnverifiedRules { parts.services.repair() }
-        generation = current
         for table in try parts.tables.repair(reader) {
             // UDP flows that began under the wrong rules must go too.
             if table.name == HostPortScript.table { parts.hostPorts.repair() }

@@ -14,7 +14,7 @@ struct TrialAgent: Sendable {
     private static let deadNodeSeconds: Int64 = 4
 
     let configuration: WorkerConfiguration
-    let services: ServiceAgent
+    let proxy: NodeProxyLink
     let network: NetworkAgent
     let board: TrialBoard
     let logger: Logger
@@ -31,7 +31,7 @@ struct TrialAgent: Sendable {
         } step: { trials in
             for (trial, outcome) in trials.round(plan) { board.record(trial, outcome) }
             board.setReachesNoPeer(trials.reachesNoPeer)
-            services.setTrialService(configuration.trialService, to: trials.pod?.addresses ?? [])
+            if let pod = trials.pod { proxy.order { $0.trialPod = pod.addresses } }
             return trials.isWavering ? Self.waveringInterval : Self.steadyInterval
         }
     }
@@ -39,8 +39,9 @@ struct TrialAgent: Sendable {
     private var plan: TrialPlan {
         var plan = TrialPlan(ranges: configuration.overlay == .foreign ? nil : network.wiredRanges)
         plan.peers = network.trialPeers
-        if services.hasSynced { plan.nameServers = configuration.network.dnsAddresses }
-        if services.hasSynced, services.hasTrialService { plan.service = configuration.trialService }
+        guard let report = proxy.report, report.stage == .serving else { return plan }
+        plan.nameServers = configuration.network.dnsAddresses
+        if report.hasTrialService { plan.service = configuration.trialService }
         return plan
     }
 }
@@ -59,5 +60,7 @@ extension WorkerConfiguration {
 
     /// The address of the Service that leads to the trial pod, or nil if there is none. It is the first address of the
     /// Service CIDR, just before that of `kubernetes`, which the masters never assign.
-    var trialService: IPAddress? { hasTrialPod && proxiesServices ? network.serviceAddresses.first?.previous : nil }
+    package var trialService: IPAddress? {
+        hasTrialPod && proxiesServices ? network.serviceAddresses.first?.previous : nil
+    }
 }

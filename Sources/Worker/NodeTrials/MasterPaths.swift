@@ -7,16 +7,18 @@ import NIOPosix
 import NetBalancer
 
 package struct MasterPaths: Sendable {
-    let balancer: Balancer
+    /// The masters that the node proxy's balancer has given up.
+    let failed: @Sendable () -> [Backend]
     /// The cluster's masters. The balancer also keeps those from the flags, which may have left the cluster.
     let members: @Sendable () -> [Backend]
     package let group: any EventLoopGroup
     package let board: TrialBoard
 
     package init(
-        balancer: Balancer, members: @escaping @Sendable () -> [Backend], group: any EventLoopGroup, board: TrialBoard
+        failed: @escaping @Sendable () -> [Backend], members: @escaping @Sendable () -> [Backend],
+        group: any EventLoopGroup, board: TrialBoard
     ) {
-        self.balancer = balancer
+        self.failed = failed
         self.members = members
         self.group = group
         self.board = board
@@ -27,7 +29,7 @@ package struct MasterPaths: Sendable {
         var streaks: [Backend: TrialStreak] = [:]
         while true {
             let began = ContinuousClock.now
-            var suspects = balancer.backends.filter { $0.state == .failed }.map(\.backend)
+            var suspects = failed()
             if !suspects.isEmpty { suspects = members().filter(suspects.contains) }
             let misses = await misses(of: suspects)
             for master in Set(streaks.keys).union(misses.keys) {

@@ -15,15 +15,30 @@ package final class TermProbe: Sendable {
     /// Masters that have left the balancer's list are no longer probed, and are forgotten after this time.
     private static let memory: TimeAmount = .seconds(5)
 
+    /// The ports of the streams that each master has named in its last answer.
+    private final class Streams: Sendable {
+        let ports: Mutex<[Backend: Set<Int>]> = Mutex([:])
+    }
+
     private let ask: Ask
+    private let streams: Streams
     /// Each master's answer to its last probe.
     private let terms: Mutex<[Backend: (term: UInt64, isCutOff: Bool, time: NIODeadline)]> = Mutex([:])
 
-    package init(ask: @escaping Ask) { self.ask = ask }
+    package init(ask: @escaping Ask) { (self.ask, streams) = (ask, Streams()) }
 
-    package convenience init(_ client: HTTPClient) {
-        self.init { await MasterProbe(client).answer($0, elsewhere: $1, within: $2) }
+    package init(_ client: HTTPClient) {
+        let streams = Streams()
+        self.streams = streams
+        ask = { master, elsewhere, timeout in
+            await MasterProbe(client).answer(master, elsewhere: elsewhere, within: timeout) { ports in
+                streams.ports.withLock { $0[master] = ports.isEmpty ? nil : ports }
+            }
+        }
     }
+
+    /// See `Balancer.Streams`.
+    @Sendable package func streams(at master: Backend) -> Set<Int> { streams.ports.withLock { $0[master] ?? [] } }
 
     package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
         var known = terms.withLock { terms in

@@ -1,4 +1,4 @@
-// The one place to which a worker's parts report their trials and repairs. It logs each change, and records each repair
+// The one place to which the parts of a worker or node proxy report their trials and repairs. It logs each change, and records each repair
 // as an Event of the Node. It never blocks, because the announcer's thread and the kubelet read it.
 import API
 import Health
@@ -36,6 +36,11 @@ package final class TrialBoard: Sendable {
     /// See `TrialLedger.impairment`.
     package var impairment: UInt8 { state.withLock { $0.ledger.impairment(isReady: $0.isReady, now: .now) } }
 
+    /// See `TrialLedger.trialImpairment`; nil until the trials have outcomes.
+    package var trialImpairment: UInt8? { state.withLock { $0.ledger.awaitsTrials ? nil : $0.ledger.trialImpairment } }
+
+    package var setupFailure: String? { state.withLock { $0.ledger.failure(of: .setup) } }
+
     package func recordEvents(through client: any ObjectClient) { state.withLock { $0.client = client } }
 
     package func setReady(_ isReady: Bool) { state.withLock { $0.isReady = isReady } }
@@ -52,8 +57,8 @@ package final class TrialBoard: Sendable {
     }
 
     /// See `TrialLedger.recordSetup`.
-    package func recordSetup(_ problems: [String: String]) {
-        state.withLock { $0.ledger.recordSetup(problems, now: .now) }
+    package func recordSetup(_ problems: [String: String], other: String? = nil) {
+        state.withLock { $0.ledger.recordSetup(problems, other: other, now: .now) }
         logChange(of: .setup)
     }
 

@@ -46,7 +46,8 @@ package struct TrialLedger: Sendable {
     }
 
     /// Records a comparison of the whole setup. `current` has the reason for each part that is not as it should be.
-    package mutating func recordSetup(_ current: [String: String], now: Instant) {
+    /// `other` is the failure that another process has found in its parts.
+    package mutating func recordSetup(_ current: [String: String], other: String? = nil, now: Instant) {
         problems = problems.filter { current[$0.key] != nil }
         for (part, text) in current where problems[part] == nil {
             problems[part] = (String(text.prefix { !$0.isNewline }.prefix(Self.problemLengthMax)), now)
@@ -55,7 +56,7 @@ package struct TrialLedger: Sendable {
         let contested = repairs.filter { $0.value.count(where: { now - $0 < Self.repairWindow }) >= Self.repairsMax }
         let texts =
             lasting.map { "\($0.key): \($0.value.text)" }
-            + contested.keys.map { "\($0): another program keeps changing it" }
+            + contested.keys.map { "\($0): another program keeps changing it" } + (other.map { [$0] } ?? [])
         record(.setup, texts.isEmpty ? .passed : .failed(texts.sorted().joined(separator: "; ")), now: now)
     }
 
@@ -78,11 +79,19 @@ package struct TrialLedger: Sendable {
     /// How badly this worker would serve a load balancer's address; 0 if it is well. Each fault outweighs all lighter
     /// ones together. Workers compare these numbers, so they must keep their meaning.
     package func impairment(isReady: Bool, now: Instant) -> UInt8 {
+        let isCutOff = masterHeardAt.map { now - $0 >= Self.masterSilenceMax } ?? true
+        return trialImpairment | (isCutOff ? 2 : 0) | (isReady ? 0 : 1)
+    }
+
+    /// Whether a trial that counts for the impairment has had no outcome since the start.
+    package var awaitsTrials: Bool { trials.intersection([.service, .dns]).contains { results[$0] == nil } }
+
+    /// The bits of `impairment` that follow from the trials.
+    package var trialImpairment: UInt8 {
         var impairment: UInt8 = 0
         if failure(of: .service) != nil { impairment += 8 }
         if reachesNoPeer { impairment += 4 }
-        if masterHeardAt.map({ now - $0 >= Self.masterSilenceMax }) ?? true { impairment += 2 }
-        if !isReady || failure(of: .dns) != nil { impairment += 1 }
+        if failure(of: .dns) != nil { impairment += 1 }
         return impairment
     }
 }

@@ -1,10 +1,9 @@
-// Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
-// the worker leaves containers running, and the next start adopts them. `System` is re-exported because many functions
-// of this module throw its `FileError`.
+// Assembles one worker: container runtime, kubelet and pod network. It keeps the node proxy running, which serves the
+// pods' DNS, Services and way to the API. Stopping the worker leaves containers and node proxy running, and the next
+// start adopts them.
 import API
 import APIClient
 import CRI
-import DNSServer
 import Glibc
 import Kubelet
 import Logging
@@ -28,22 +27,17 @@ package final class WorkerNode: Sendable {
     private let configuration: WorkerConfiguration
     private let group: any EventLoopGroup
     private let logger: Logger
-    /// A thread with raised priority for the balancer and the node's Lease, which must not wait for other work.
+    /// A thread with raised priority for the node's Lease, which must not wait for other work.
     private let urgentLoop = UrgentLoop()
-    /// The local TCP load balancer through which this worker and its pods reach a healthy master.
-    private let balancer: Balancer
+    /// This worker reaches the masters through the node proxy's balancer.
+    private let proxy: NodeProxyLink
     private let client: RESTClient
     /// A separate client on `urgentLoop`, used only for heartbeats and the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
     private let servingTLS: ServerTLS
-    /// Keeps the Service proxy's rules and the DNS zone up to date.
-    private let services: ServiceAgent
-    /// Answers ARP and neighbour discovery for load balancer addresses; nil if that is disabled.
-    private let announcer: AddressAnnouncer?
     /// Sets up the pod network.
     private let network: NetworkAgent
-    private let dns: DNSService
     private let hostPorts: HostPortAgent
     /// Enforces NetworkPolicies; nil if another program does.
     private let policies: PolicyAgent?
@@ -71,10 +65,7 @@ package final class WorkerNode: Sendable {
         let board = TrialBoard(node: configuration.name, trials: configuration.trials, logger: logger)
         let (tables, lastKnown) = (KeptTables(), LastKnown(folder: configuration.knownFolder, logger: logger))
         (self.board, self.tables, self.lastKnown) = (board, tables, lastKnown)
-        balancer = Balancer(
-            backends: configuration.masters + MasterList.saved(configuration.mastersFile),
-            listenGroup: urgentLoop.group, executor: urgentLoop,
-            probe: TermProbe(probeClient).check(reportingTo: board), logger: logger)
+        proxy = NodeProxyLink(logger: logger)
         var clientSettings = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
         clientSettings.node = configuration.name
@@ -83,35 +74,13 @@ package final class WorkerNode: Sendable {
         clientSettings.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
         clientSettings.timeoutFactorMax = 5
         leaseClient = try RESTClient(clientSettings, group: urgentLoop.group, logger: logger)
-        let (network, fence) = (configuration.network, self.fence)
-        let dnsAddresses = network.dnsAddresses.map(\.description)
-        guard let zone = Zone(domain: configuration.clusterDomain, servers: dnsAddresses) else {
-            throw WorkerError("not a domain name: \(configuration.clusterDomain)")
-        }
-        let sharedZone = SharedZone(zone)
-        announcer =
-            configuration.announcesAddresses && configuration.proxiesServices
-            ? try AddressAnnouncer(
-                nodeAddress: network.nodeAddresses[0], logger: logger, isCutOff: fence.isCutOff,
-                impairment: { board.impairment }) : nil
-        let isEmpty: Bool = configuration.overlay != .foreign && !NetworkSettings.hasPodDevices
-        let recalling = RecallingClient(client, lastKnown, emptyNode: isEmpty ? configuration.name : nil)
-        services = ServiceAgent(
-            client: recalling, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
-            announcer: announcer,
-            own: OwnServiceAgent(configuration, balancer: balancer, tables: tables, logger: logger),
-            board: board, logger: logger.forComponent("kube-proxy"))
+        let network = configuration.network
+        let recalling = RecallingClient(client, lastKnown)
         self.network = NetworkAgent(
             configuration: configuration, client: recalling, tables: tables, board: board, logger: logger)
         hostPorts = HostPortAgent(
             families: network.families, reserved: configuration.reservedPlaces, tables: tables, logger: logger)
         policies = configuration.makePolicyAgent(client, lastKnown, tables, logger)
-        // `nameServerWatch` supplies the upstream servers in `run`.
-        dns = DNSService(
-            configuration: DNSConfiguration(
-                hosts: dnsAddresses, port: configuration.dnsPort, domain: configuration.clusterDomain,
-                upstreams: []),
-            zone: sharedZone, group: group, logger: logger)
     }
 
     /// Runs until the task is cancelled or a component fails. `started` is called once the worker listens on its
@@ -127,23 +96,17 @@ package final class WorkerNode: Sendable {
             )
         }
         try LocalAddresses.add((addresses.serviceAddresses + addresses.dnsAddresses).map(\.description))
-        nameServerWatch.reload(ifChangedFrom: nil)
-        try await listen()
         NetworkSettings.loadConntrackModule(logger)
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.isInHostNamespaces { try MachineSettings().apply(configuration.machineSettings, logger) }
         try externalNetworking.removeOwnSetup()
-        try upkeep.begin(client)
-        try announcer?.start()
+        let proxyKeeper = NodeProxyKeeper(configuration, link: proxy, logger: logger)
+        try await proxyKeeper.start()
+        upkeep.begin(client)
         if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
         try await containerd?.start()
         let kubelet = try await makeKubelet(containerd)
-        let healthServers = await startProxyHealth()
-        let services = services
-        let healthChecks = HealthCheckPorts(host: addresses.wildcardAddress, group: group, logger: logger) {
-            services.health.isHealthy(at: wallMilliseconds())
-        }
         logger.info("worker started", metadata: ["name": "\(configuration.name)"])
         started()
         do {
@@ -162,13 +125,9 @@ package final class WorkerNode: Sendable {
                     group.addTask { await self.makeCertificateRotation(kubelet.metrics).run() }
                     group.addTask { await self.nodeReturn.run() }
                 }
-                group.addTask { try await self.services.run(healthChecks) }
+                group.addTask { await proxyKeeper.run { self.giveOrders(&$0, kubelet) } }
                 group.addTask { try await self.upkeep.run() }
-                if let taken = announcer?.taken {
-                    group.addTask { try await taken.keepReporting(self.configuration.name, self.client, self.logger) }
-                }
                 group.addTask { await self.firewallAgent.run() }
-                group.addTask { await self.nameServerWatch.run() }
                 if let containerd { group.addTask { await containerd.run() } }
                 // The first component that ends, or throws, stops all the others.
                 try await group.next()
@@ -177,32 +136,12 @@ package final class WorkerNode: Sendable {
         } catch is CancellationError {
             logger.info("worker stopped")
         }
-        announcer?.stop()
-        await healthChecks.stop()
-        for server in healthServers { await server.stop(grace: .seconds(1)) }
-        await dns.stop()
-        await balancer.stop()
     }
 
-    /// Starts the API load balancer and the DNS server, on sockets that are handed over from one worker process to the
-    /// next.
-    private func listen() async throws {
-        let socketKeeper = SocketKeeper(dataDirectory: configuration.dataDirectory, logger: logger)
-        let hosts = ["127.0.0.1"] + configuration.network.serviceAddresses.map(\.description)
-        let apiEndpoints = try hosts.map { try ListenEndpoint(.tcp, host: $0, port: configuration.balancerPort) }
-        let dnsEndpoints = try configuration.network.dnsAddresses.map { address in
-            let (host, port) = (address.description, configuration.dnsPort)
-            return (try ListenEndpoint(.udp, host: host, port: port), try ListenEndpoint(.tcp, host: host, port: port))
-        }
-        let sockets = try socketKeeper.open(apiEndpoints + dnsEndpoints.flatMap { [$0, $1] })
-        for (host, endpoint) in zip(hosts, apiEndpoints) {
-            _ = try await balancer.listen(host: host, port: configuration.balancerPort, socket: sockets[endpoint])
-        }
-        let dnsSockets = dnsEndpoints.compactMap { udp, tcp in
-            sockets[udp].flatMap { udpSocket in sockets[tcp].map { tcpSocket in (udpSocket, tcpSocket) } }
-        }
-        try await dns.start(dnsSockets)
-        services.onDNSAdditions { [dns] in dns.use($0) }
+    /// The impairment that an earlier worker has found holds until this one's trials have outcomes.
+    private func giveOrders(_ orders: inout NodeProxyOrders, _ kubelet: Kubelet) {
+        orders.impairment = board.trialImpairment ?? orders.impairment
+        orders.stepsAside = fence.isCutOff() || kubelet.isShuttingDown
     }
 
     /// Returns the task that polls the masters for their addresses and for the cluster's current CAs and token key.
@@ -211,8 +150,8 @@ package final class WorkerNode: Sendable {
             node: configuration.name, files: configuration.files, client: client, clientTLS: clientTLS,
             servingTLS: servingTLS, now: .now, logger: logger)
         return MasterList(
-            configured: configuration.masters, file: configuration.mastersFile, client: client, balancer: balancer,
-            logger: logger, changedAt: { [services] in services.mastersChangedAt },
+            file: configuration.mastersFile, client: client, logger: logger,
+            changedAt: { [proxy] in proxy.mastersChangedAt },
             onSettings: { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } })
     }
 
@@ -227,13 +166,8 @@ package final class WorkerNode: Sendable {
 
     private var upkeep: NetworkUpkeep {
         NetworkUpkeep(
-            configuration: configuration, tables: tables, services: services, network: network, hostPorts: hostPorts,
-            balancer: balancer, lastKnown: lastKnown, group: group, board: board, logger: logger)
-    }
-
-    private var nameServerWatch: NameServerWatch {
-        NameServerWatch(
-            file: configuration.resolvConf, own: configuration.localServices.map(\.address), dns: dns, logger: logger)
+            configuration: configuration, tables: tables, proxy: proxy, network: network, hostPorts: hostPorts,
+            lastKnown: lastKnown, group: group, board: board, logger: logger)
     }
 
     private var firewallAgent: FirewallAgent {
@@ -329,6 +263,7 @@ package final class WorkerNode: Sendable {
             metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,
             trials: { [board] in board.report }, onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },
+            onPodAddresses: { [proxy] addresses in proxy.order { $0.pods = addresses } },
             admitPod: { try await policies?.admit($0) })
     }
 
@@ -351,59 +286,6 @@ package final class WorkerNode: Sendable {
             logger.error(
                 "invalid /etc/subuid or /etc/subgid: pods cannot use user namespaces", metadata: ["error": "\(error)"])
             return 0...0
-        }
-    }
-
-    /// Starts the proxy's health servers. If another program proxies Services, their ports stay free for it.
-    private func startProxyHealth() async -> [HTTPServer] {
-        guard configuration.proxiesServices else { return [] }
-        let endpoints = [
-            (configuration.network.wildcardAddress, configuration.proxyHealthPort),
-            (configuration.proxyStatusHost, configuration.proxyStatusPort)
-        ]
-        var servers: [HTTPServer] = []
-        for (host, port) in endpoints {
-            if let server = await startProxyHealthServer(host, port) { servers.append(server) }
-        }
-        return servers
-    }
-
-    /// Serves `/healthz`, `/livez` and `/proxyMode` as kube-proxy does. If the port is in use, the worker logs that and
-    /// continues.
-    private func startProxyHealthServer(_ host: String, _ port: Int) async -> HTTPServer? {
-        let services = services
-        let started = wallMilliseconds()
-        let servesMetrics = port == configuration.proxyStatusPort
-        let service = HTTPClosureService { request, response in
-            if servesMetrics, request.path == "/metrics" {
-                return response.send(
-                    status: 200, headers: [("content-type", MetricsRegistry.contentType)],
-                    body: ByteBuffer(string: services.metrics.registry.render()))
-            }
-            if request.path == "/proxyMode" {
-                return response.send(
-                    status: 200, headers: [("content-type", "text/plain; charset=utf-8")],
-                    body: ByteBuffer(string: "nftables"))
-            }
-            let health = services.health.httpResponse(request.path, at: wallMilliseconds(), started: started)
-            guard let (status, body) = health else {
-                return response.send(
-                    status: 404, headers: [("content-type", "text/plain; charset=utf-8")],
-                    body: ByteBuffer(string: "404 page not found\n"))
-            }
-            response.send(
-                status: status, headers: [("content-type", "application/json"), ("x-content-type-options", "nosniff")],
-                body: ByteBuffer(string: body))
-        }
-        let server = HTTPServer(
-            configuration: HTTPServerConfiguration(host: host, port: port), service: service, group: group,
-            logger: logger)
-        do {
-            _ = try await server.start()
-            return server
-        } catch {
-            logger.error("proxy: cannot start the health server on \(host):\(port): \(error)")
-            return nil
         }
     }
 }

@@ -130,10 +130,10 @@ package struct GatewayServer {
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"))
         let probeClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: switchGroup, logger: logger)
+        let probe = TermProbe(probeClient)
         let balancer = Balancer(
             backends: backends, listenGroup: machineGroup, connectGroup: switchGroup,
-            probe: TermProbe(probeClient).check(_:within:),
-            logger: logger)
+            probe: probe.check(_:within:), streams: probe.streams(at:), logger: logger)
         let proxy = EgressProxy(listenGroup: switchGroup, connectGroup: machineGroup, targets: targets, logger: logger)
         if !layout.isOnLoopback {
             try await proxy.listen(host: layout.gatewayAddress, port: layout.proxyPort)

@@ -158,6 +158,7 @@ package struct WorkerCommand: AsyncParsableCommand {
         try applyFlags(to: &configuration)
         let logger = try log.logger("tern.worker", buffer: configuration.log)
         try attachMachine(to: &configuration, logger)
+        configuration.nodeProxyCommand = NodeProxyCommand.line(configuration, tls, log)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         try await join(configuration, addresses, group, logger)
         if joinOnly { Glibc.exit(0) }

@@ -11,4 +11,7 @@ package enum LeaderHeader {
     package static let termName: String = "tern-term"
     /// The term of a master that has no leader, or leads without hearing a majority.
     package static let noTerm: UInt64 = 0
+
+    /// In a response, the ports from which the asking machine has streams that cannot be resumed, separated by commas.
+    package static let streamsName: String = "tern-streams"
 }

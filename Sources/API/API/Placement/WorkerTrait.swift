@@ -6,6 +6,10 @@ package enum WorkerTrait: String, Sendable, CaseIterable {
     case hasForeignProxy = "Tern/ForeignProxy"
     /// The worker finds the addresses to announce in the status of a Service.
     case readsAnnouncedCondition = "Tern/ReadsAnnouncedCondition"
+    /// A process that outlives the worker opens tunnels to pods on `tunnelPort`.
+    case hasNodeProxy = "Tern/NodeProxy"
+
+    package static let tunnelPort: Int = 6454
 
     package static func declared(by node: JSON) -> Set<WorkerTrait> {
         Set((node["status", "declaredFeatures"]?.elements ?? []).compactMap { WorkerTrait(rawValue: $0.string ?? "") })

@@ -13,6 +13,7 @@ import System
 package final class KubeletLoop: Sendable {
     /// The mailbox's capacity: far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
+    private static let learningTime: Nanoseconds = .seconds(10)
 
     enum Message: Sendable {
         case podUpdate(PodUpdate)
@@ -38,6 +39,8 @@ package final class KubeletLoop: Sendable {
         case pressures([String])
         /// Whether the machine is shutting down.
         case shutdown(Bool)
+        /// Changes the loop's state, and has it decide again.
+        case change(@Sendable (inout NodePods) -> Void)
     }
 
     private let executor: PodExecutor
@@ -52,16 +55,19 @@ package final class KubeletLoop: Sendable {
     /// The time of the last successful poll of the runtime.
     private let lastPollTime = Mutex<Nanoseconds?>(nil)
 
+    private let createdAt: Nanoseconds = Clock.steady()
     private let shutdownFlag = Atomic<Bool>(false)
     private let onHostPorts: @Sendable ([HostPort]) -> Void
     private let onNetworkedPods: @Sendable ([NetworkedPod]) -> Void
+    private let onPodAddresses: @Sendable (Set<IPAddress>) -> Void
 
     package init(
         executor: PodExecutor, relistEvery: Nanoseconds, logger: Logger,
         onHostPorts: @escaping @Sendable ([HostPort]) -> Void = { _ in },
-        onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in }
+        onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
+        onPodAddresses: @escaping @Sendable (Set<IPAddress>) -> Void = { _ in }
     ) {
-        self.executor = executor
+        (self.executor, self.onPodAddresses) = (executor, onPodAddresses)
         (self.onHostPorts, self.onNetworkedPods) = (onHostPorts, onNetworkedPods)
         self.logger = logger
         self.relistEvery = relistEvery
@@ -83,13 +89,25 @@ package final class KubeletLoop: Sendable {
     /// Sets the node's pressure conditions, under which new pods are rejected.
     package func update(pressures: [String]) { sender.yield(.pressures(pressures)) }
 
-    /// Sets whether the machine is shutting down. While it is, new pods are rejected.
+    /// Sets whether the machine is shutting down. While it is, new pods wait.
     package func update(isShuttingDown: Bool) {
         shutdownFlag.store(isShuttingDown, ordering: .relaxed)
         sender.yield(.shutdown(isShuttingDown))
     }
     /// Whether the machine is shutting down.
     package var isShuttingDown: Bool { shutdownFlag.load(ordering: .relaxed) }
+
+    func change(_ body: @escaping @Sendable (inout NodePods) -> Void) { sender.yield(.change(body)) }
+
+    /// Returns whether the running pods are known. A kubelet that has just started gets some seconds to learn all pods.
+    func awaitPods() async -> Bool {
+        while Clock.steady() &- createdAt < Self.learningTime {
+            guard await query({ $0.isSynced }) == false || polledAt == nil else { break }
+            await sender.pause()
+        }
+        guard polledAt != nil else { return false }
+        return await query { $0.areRunningPodsKnown } == true
+    }
 
     /// Runs `body` on the loop's state between two messages. Returns nil if the loop has ended.
     package func query<Value: Sendable>(_ body: @escaping @Sendable (borrowing NodePods) -> Value) async -> Value? {
@@ -206,7 +224,8 @@ package final class KubeletLoop: Sendable {
         case .access(let body): return body(&state.pods)
         case .evict(let uid, let verdict): state.pods.evict(uid, verdict)
         case .pressures(let pressures): state.pods.pressures = pressures
-        case .shutdown(let isShuttingDown): state.pods.isShuttingDown = isShuttingDown
+        case .shutdown(let isShuttingDown): state.pods.setShuttingDown(isShuttingDown)
+        case .change(let body): body(&state.pods)
         }
         decide(now, &state)
     }
@@ -280,6 +299,10 @@ package final class KubeletLoop: Sendable {
     /// Lets `NodePods` decide, and starts the resulting actions and API writes.
     private func decide(_ now: Nanoseconds, _ state: inout State) {
         let decision = state.pods.decide(now: now)
+        // This comes before the statuses, from which masters learn the addresses.
+        if state.networksMayHaveChanged, polledAt != nil, state.pods.areRunningPodsKnown {
+            onPodAddresses(state.pods.addresses)
+        }
         for (context, action) in decision.actions {
             if case .startContainer = action { counters.withLock { $0.startedContainers += 1 } }
             start(action, context, &state)

@@ -10,9 +10,6 @@ import Synchronization
 import System
 
 package final class NodeAgent: Sendable {
-    /// For up to this long after a restart, the kubelet leaves a Ready node's status alone while it waits for the
-    /// runtime.
-    private static let startupGracePeriod: Nanoseconds = .seconds(10)
     /// The interval between events about another machine that acts as this node.
     private static let duplicateReportInterval: Nanoseconds = .seconds(3600)
     private let configuration: KubeletConfiguration
@@ -22,7 +19,7 @@ package final class NodeAgent: Sendable {
     private let cgroupDriver: CgroupDriverTracker
     /// Returns the time of the last successful poll of the runtime; nil before the first.
     private let polledAt: @Sendable () -> Nanoseconds?
-    private let pressures: @Sendable () -> [String]
+    private let pressures: @Sendable () -> [String]?
     private let devices: @Sendable () -> [String: DeviceCount]
     private let volumesInUse: @Sendable () -> [String]
     private let events: EventRecorder
@@ -56,7 +53,7 @@ package final class NodeAgent: Sendable {
     package init(
         configuration: KubeletConfiguration, facts: MachineFacts, client: any ObjectClient,
         runtime: any ContainerRuntime, groups: CgroupDriverTracker,
-        polledAt: @escaping @Sendable () -> Nanoseconds?, pressures: @escaping @Sendable () -> [String],
+        polledAt: @escaping @Sendable () -> Nanoseconds?, pressures: @escaping @Sendable () -> [String]?,
         devices: @escaping @Sendable () -> [String: DeviceCount],
         volumesInUse: @escaping @Sendable () -> [String], isShuttingDown: @escaping @Sendable () -> Bool,
         events: EventRecorder, logger: Logger, onNode: @escaping @Sendable (JSON) -> Void,
@@ -89,7 +86,7 @@ package final class NodeAgent: Sendable {
     package func run() async {
         // The outer nil means that nothing was reported yet; the inner nil means that the node was reported ready.
         var reportedProblem: String?? = nil
-        var reportedPressures: [String] = []
+        var reportedPressures: [String]?
         var reportedDevices: [String: DeviceCount] = [:]
         var reportedTrials: TrialReport?
         var nextUpdateAt: Nanoseconds = 0
@@ -136,7 +133,7 @@ package final class NodeAgent: Sendable {
         let problem: String? =
             health.problem(polledAt: polledAt, now: now)
             ?? configuration.networkProblem().map { "pod network not ready: \($0)" }
-        return (problem, now &- startedAt < Self.startupGracePeriod && !health.isKnown(polledAt: polledAt))
+        return (problem, health.isLearning(polledAt: polledAt, after: now &- startedAt, now: now))
     }
 
     /// Refreshes the runtime's cgroup driver. If that call fails, the driver stays as it was.
@@ -148,7 +145,7 @@ package final class NodeAgent: Sendable {
 
     /// Creates or updates the Node. `problem` is why it is not ready. `.written` also means that no write was needed.
     private func updateStatus(
-        _ problem: String?, _ pressures: [String], _ now: Nanoseconds, isStarting: Bool
+        _ problem: String?, _ pressures: [String]?, _ now: Nanoseconds, isStarting: Bool
     ) async -> StatusRetryDelay.Outcome {
         do throws(StatusError) {
             let node = try await ensureRegistered()
@@ -159,6 +156,7 @@ package final class NodeAgent: Sendable {
             if isStarting, NodeObject.isReady(node) { return .missed }
             let (report, time) = (await makeReport(problem, pressures, of: node), Clock.now())
             var status = NodeObject.status(report, configuration, old: node["status"] ?? [:], now: time)
+            if state.withLock({ $0.runtimeVersion == nil }) { Self.keepRuntimeFields(of: node, in: &status) }
             if let trials = trials() { status = trials.added(to: status, now: time) }
             let reportedAt = state.withLock { $0.reportedAt }
             let isDue = (now &- reportedAt) >= configuration.statusReportEvery
@@ -283,12 +281,23 @@ package final class NodeAgent: Sendable {
         if changed { onPodCIDRs(cidrs) }
     }
 
-    private func makeReport(_ problem: String?, _ pressures: [String], of node: JSON) async -> NodeReport {
+    /// A kubelet that the runtime has never answered leaves the fields about the runtime as they are.
+    private static func keepRuntimeFields(of node: JSON, in status: inout JSON) {
+        guard let old = node["status"], let version = old["nodeInfo", "containerRuntimeVersion"] else { return }
+        for field in ["images", "runtimeHandlers", "features"] { status[field] = old[field] }
+        status["nodeInfo", "containerRuntimeVersion"] = version
+    }
+
+    private func makeReport(_ problem: String?, _ pressures: [String]?, of node: JSON) async -> NodeReport {
         var report = NodeReport()
         report.hasCloudAddresses = configuration.cloud.managesAddresses(of: node)
         report.facts = facts
         report.problem = problem
-        report.pressures = pressures
+        // Until the first measurement, the pressures of an earlier kubelet process hold.
+        report.pressures =
+            pressures
+            ?? (node["status", "conditions"]?.elements ?? []).filter { $0["status"] == "True" }
+            .compactMap { $0["type"]?.string }.filter { $0.hasSuffix("Pressure") }
         report.devices = devices()
         report.volumesInUse = volumesInUse()
         do throws(RuntimeError) {

@@ -42,8 +42,12 @@ package struct RuntimeHealth: Sendable {
     /// Records that a call has timed out.
     package mutating func recordHang() { isHung = true }
 
-    /// False until the runtime and the poll of all pods have each succeeded once.
-    package func isKnown(polledAt: Nanoseconds?) -> Bool { answeredAt != nil && polledAt != nil }
+    /// Whether a kubelet that has started so long ago must still wait before it reports a problem. It has the patience
+    /// that a running one would have with the runtime and with the poll.
+    package func isLearning(polledAt: Nanoseconds?, after time: Nanoseconds, now: Nanoseconds) -> Bool {
+        guard answeredAt != nil else { return time < Self.hangMax }
+        return polledAt == nil && reportedProblem == nil && runtimeProblem(now) == nil && time < Self.pollSilenceMax
+    }
 
     /// The reason why the node is not ready, or nil if it is. `polledAt` is the time of the last successful poll.
     package func problem(polledAt: Nanoseconds?, now: Nanoseconds) -> String? {

@@ -126,3 +126,14 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 }
+
+extension KubeletRoute {
+    /// Whether the answer depends on the node's pods. Tern's own components have logs without them.
+    var needsPods: Bool {
+        switch self {
+        case .health, .healthMetrics, .metrics, .configz, .files, .machine: false
+        case .logs(let namespace, _, let container): namespace != "kube-system" || container != "kube-proxy"
+        default: true
+        }
+    }
+}

@@ -37,13 +37,14 @@ extension KubeletService {
             return response.plain(400, "container \"\(container)\" in pod \"\(pod)\" is waiting to start: \(reason)")
         }
         let id = status.id
-        // The closure says whether this attempt still runs, which decides when following ends.
+        // The closure says whether this attempt still runs, which decides when following ends. A kubelet that stops
+        // does not know that, so it follows on until its server cuts the stream, which the client sees as an error.
         let streamer = LogStreamer(path: status.logPath, of: id, options: options) { [loop] in
             await loop.query { pods in
                 pods.uids.contains { uid in
                     pods.life(uid)?.containers.contains { $0.current?.status.id == id && $0.isRunning } ?? false
                 }
-            } ?? false
+            } ?? true
         }
         await streamer.run(response)
     }

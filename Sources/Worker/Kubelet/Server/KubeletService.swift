@@ -23,6 +23,7 @@ package final class KubeletService: HTTPService {
     let health = HealthResults()
     private let auth: KubeletAuth
     let streams: StreamingProxy
+    private let tunnel: PodTunnel
 
     package init(
         executor: PodExecutor, loop: KubeletLoop, stats: StatsCollector, metrics: MetricsRegistry,
@@ -36,6 +37,7 @@ package final class KubeletService: HTTPService {
         self.logger = logger
         auth = KubeletAuth(client: executor.client, nodeName: executor.configuration.nodeName)
         streams = StreamingProxy(group: group, logger: logger)
+        tunnel = PodTunnel(group: group, logger: logger)
     }
 
     package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
@@ -45,8 +47,8 @@ package final class KubeletService: HTTPService {
     private func authorizeAndServe(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
         if request.path == FenceTerms.vouchPath { return serveVouch(request, response) }
         guard let route = KubeletRoute(request) else { return response.plain(404, "404 page not found\n") }
-        // A tunnel needs no review: `serveTunnel` accepts only the masters' client certificate.
-        if case .connect(let target) = route { return await serveTunnel(request, response, target) }
+        // A tunnel needs no review: `PodTunnel` accepts only the masters' client certificate.
+        if case .connect = route { return await serve(route, request, response) }
         do throws(StatusError) {
             guard let caller = try await auth.authenticate(request) else { return response.plain(401, "Unauthorized") }
             for verb in route.verbs(request.method) {
@@ -85,6 +87,11 @@ package final class KubeletService: HTTPService {
     }
 
     private func serve(_ route: KubeletRoute, _ request: HTTPRequest, _ response: HTTPResponseWriter) async {
+        if route.needsPods, await !loop.awaitPods() {
+            return response.send(
+                status: 503, headers: [("content-type", "text/plain; charset=utf-8"), ("retry-after", "1")],
+                body: ByteBuffer(string: "this kubelet does not know its pods yet\n"))
+        }
         switch route {
         case .health: response.plain(200, "ok")
         case .machine:
@@ -117,7 +124,8 @@ package final class KubeletService: HTTPService {
         case .attach(let namespace, let pod, let container):
             await serveAttach(request, response, namespace, pod, container)
         case .portForward(let namespace, let pod): await servePortForward(request, response, namespace, pod)
-        case .connect(let target): await serveTunnel(request, response, target)
+        case .connect:
+            await tunnel.serve(request, response) { address in await loop.query { $0.hasPod(at: address) } == true }
         }
     }
 

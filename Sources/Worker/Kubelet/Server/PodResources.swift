@@ -43,7 +43,7 @@ package struct PodResources: GRPCService {
     package func handle(_ call: GRPCServerCall) {
         switch call.path {
         case Self.service + "List", Self.legacyListMethod:
-            call.onUnary { _ in Task { call.reply(list(await activePods())) } }
+            call.onUnary { _ in Task { if let pods = await activePods(for: call) { call.reply(list(pods)) } } }
         case Self.service + "Get":
             call.onUnary { message in Task { await get(call, message) } }
         case Self.service + "GetAllocatableResources":
@@ -52,8 +52,14 @@ package struct PodResources: GRPCService {
         }
     }
 
-    private func activePods() async -> [PodLife] {
-        await loop.query { pods in pods.uids.sorted().compactMap { pods.life($0) }.filter { !$0.isFinished } } ?? []
+    /// Refuses the call and returns nil while the pods are unknown.
+    private func activePods(for call: GRPCServerCall) async -> [PodLife]? {
+        guard await loop.awaitPods() else {
+            call.finish(GRPCStatus(.unavailable, "this kubelet does not know its pods yet"))
+            return nil
+        }
+        return await loop.query { pods in pods.uids.sorted().compactMap { pods.life($0) }.filter { !$0.isFinished } }
+            ?? []
     }
 
     private func list(_ lives: [PodLife]) -> [UInt8] {
@@ -72,7 +78,8 @@ package struct PodResources: GRPCService {
                 if reader.field == 2 { namespace = try reader.string() }
             }
         } catch { return call.finish(GRPCStatus(.invalidArgument, "\(error)")) }
-        let pod = await activePods().first { $0.spec.name == name && $0.spec.namespace == namespace }
+        guard let pods = await activePods(for: call) else { return }
+        let pod = pods.first { $0.spec.name == name && $0.spec.namespace == namespace }
         guard let pod else {
             return call.finish(GRPCStatus(.notFound, "pod \(name) in namespace \(namespace) not found"))
         }

@@ -1,5 +1,5 @@
-// Proxies exec, attach and port-forward sessions between the API server and the runtime's streaming server, and tunnels
-// masters' connections to pods. Bytes are forwarded with backpressure and never stored.
+// Proxies exec, attach and port-forward sessions between the API server and the runtime's streaming server.
+// Bytes are forwarded with backpressure and never stored.
 import PodStreams
 import API
 import CRI
@@ -9,8 +9,6 @@ import NIOHTTP1
 import NetHTTP
 
 struct StreamingProxy: Sendable {
-    private static let connectSeconds: Int64 = 10
-
     let client: HTTPClient
     let logger: Logger
 
@@ -129,18 +127,6 @@ struct StreamingProxy: Sendable {
         }
         response.upgradeToWebSocket(protocol: chosen.name, headers: []) { socket in
             bridge.join(ChannelSocket(socket: socket, isText: chosen.isText))
-        }
-    }
-
-    // MARK: connections to pods
-
-    /// Connects to `endpoint` and pipes the client's connection to it.
-    func connect(to endpoint: HTTPEndpoint, _ response: HTTPResponseWriter) async {
-        do throws(HTTPClientError) {
-            let connection = try await client.connectRaw(endpoint, timeout: .seconds(Self.connectSeconds))
-            response.join(connection, status: 200)
-        } catch {
-            response.plain(502, "\(error)")
         }
     }
 }

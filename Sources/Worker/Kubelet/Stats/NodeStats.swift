@@ -118,6 +118,8 @@ package struct NodeStats: Sendable {
     package var facts = MachineFacts()
     package var cpuNanoseconds: Int64 = 0
     package var cpuRate: Int64?
+    /// All CPU rates were measured within this time before `at`.
+    package var rateWindow: Nanoseconds = 0
     package var memoryAvailableBytes: Int64 = 0
     package var swapFreeBytes: Int64 = 0
     /// The usage of the root cgroup.

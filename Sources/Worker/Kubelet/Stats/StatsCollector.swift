@@ -27,7 +27,7 @@ package final class StatsCollector: Sendable {
         /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
         /// The last computed CPU rate of each cgroup in nanocores, by path.
-        var rates: [String: Int64] = [:]
+        var rates: [String: (nanocores: Int64, since: Nanoseconds)] = [:]
         /// The usage of each pod's emptyDir volumes, by pod UID.
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
         /// The `/dev` name of each device number.
@@ -70,6 +70,7 @@ package final class StatsCollector: Sendable {
             throw RuntimeError(code: 2, message: "cannot measure the node: \(error)")
         }
         stats.imageFS = await imageFileSystem(stats.nodeFS)
+        stats.rateWindow = now &- (state.withLock { $0.rates.values.map(\.since).min() } ?? now)
         let snapshot = stats
         // Keep cached values only for the cgroups and pods that still exist.
         let podPaths = stats.pods.flatMap { pod in [pod.cgroupPath] + pod.containers.map(\.cgroupPath) }
@@ -170,10 +171,10 @@ package final class StatsCollector: Sendable {
                 return nil
             }
             let time = now &- old.at
-            guard time >= Self.rateWindow else { return state.rates[path] }
+            guard time >= Self.rateWindow else { return state.rates[path]?.nanocores }
             let rate = Int64(Double(nanoseconds &- old.cpuNanoseconds) * 1e9 / Double(time))
             state.samples[path] = Sample(cpuNanoseconds: nanoseconds, at: now)
-            state.rates[path] = rate
+            state.rates[path] = (rate, old.at)
             return rate
         }
     }
@@ -264,6 +265,8 @@ package final class StatsCollector: Sendable {
             return cached.usage
         }
         let ready = executor.volumes(of: uid)
+        // A kubelet that has just started has not prepared the pod yet, and must not cache that it has no volumes.
+        guard !ready.isEmpty else { return [] }
         let directories = emptyDirs.compactMap { volume -> (name: String, path: String, isMemory: Bool)? in
             let name = volume["name"]?.string ?? ""
             return ready[name].map { (name, $0.path, volume["emptyDir", "medium"]?.string == "Memory") }

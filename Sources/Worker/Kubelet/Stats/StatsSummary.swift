@@ -11,6 +11,8 @@ package enum StatsSummary {
             "nodeName": .string(nodeName), "startTime": .string(TimeText.text(stats.bootedAt)),
             "cpu": cpu(time, stats.cpuNanoseconds, stats.cpuRate, stats.group)
         ]
+        // Kubernetes' summary has no such field. The metrics API reports it as the window.
+        if stats.rateWindow > 0 { node["cpu", "windowSeconds"] = .int((stats.rateWindow + .second - 1) / .second) }
         var memory = memory(time, stats.group, limit: nil)
         memory["availableBytes"] = .int(stats.memoryAvailableBytes)
         memory["workingSetBytes"] = .int(stats.workingSetBytes)

@@ -18,7 +18,7 @@ final class EvictionLoop: Sendable {
     private let housekeeping: Housekeeping
     private let logger: Logger
     private let eviction: Mutex<Eviction>
-    private let publishedPressures = Mutex<[String]>([])
+    private let publishedPressures = Mutex<[String]?>(nil)
     /// Whether the last measurement has failed, so that a series of failures is logged once.
     private let isBlind = Atomic(false)
 
@@ -33,8 +33,9 @@ final class EvictionLoop: Sendable {
         eviction = Mutex(Eviction(executor.configuration.evictionThresholds))
     }
 
-    /// The node's pressure conditions that are currently true, such as `MemoryPressure`.
-    var pressures: [String] { publishedPressures.withLock { $0 } }
+    /// The node's pressure conditions that are currently true, such as `MemoryPressure`; nil before the first
+    /// measurement.
+    var pressures: [String]? { publishedPressures.withLock { $0 } }
 
     /// Runs until the task is cancelled.
     func run() async {

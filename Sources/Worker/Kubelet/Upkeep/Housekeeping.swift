@@ -103,6 +103,8 @@ package final class Housekeeping: Sendable {
 
     /// Returns the images that existing containers were created from, and those that pods use as volumes.
     private func usedImages() async throws(RuntimeError) -> Set<String> {
+        // Code 14 is the gRPC status UNAVAILABLE.
+        guard await loop.awaitPods() else { throw RuntimeError(code: 14, message: "the pods are not known yet") }
         var used = Set(try await executor.runtime.containers().map(\.imageReference))
         let volumeReferences = await loop.query { pods in
             pods.uids.compactMap { pods.life($0) }.filter { !$0.isGone }.flatMap { life in

@@ -1,4 +1,5 @@
 // Graceful node shutdown: delays the machine's shutdown until the node's pods have terminated in priority order.
+// Each pod leaves its Services before it is stopped, and a replica first waits for its replacement.
 // Without systemd-logind the worker still runs, and pods stop with the machine.
 import API
 import Logging
@@ -11,6 +12,8 @@ package final class ShutdownManager: Sendable {
     private static let initialRetryDelay: Nanoseconds = .second
     private static let maxRetryDelay: Nanoseconds = .seconds(60)
     private static let checkInterval: Duration = .milliseconds(100)
+    /// An order to switch the cluster off is void after this time.
+    private static let clusterOffSeconds: Int64 = 600
     /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
 
@@ -65,8 +68,9 @@ package final class ShutdownManager: Sendable {
             case .watching: break
             case .shutdown:
                 recordEvent("Shutdown manager detected shutdown event")
-                loop.update(isShuttingDown: true)
-                await terminatePods()
+                let keepsPods = Self.isClusterOff
+                if !keepsPods { loop.update(isShuttingDown: true) }
+                await terminatePods(keepsPods: keepsPods)
                 // Release the lock, so that the shutdown proceeds.
                 inhibitorLock = nil
                 continue
@@ -83,26 +87,80 @@ package final class ShutdownManager: Sendable {
         try await watcher.value
     }
 
+    private static var isClusterOff: Bool {
+        do throws(FileError) {
+            let orderedAt = Int64(try Files.text(ShutdownPlan.clusterOffFile)) ?? 0
+            return Clock.steady() &- orderedAt < .seconds(clusterOffSeconds)
+        } catch { return false }
+    }
+
     /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
-    func terminatePods() async {
+    private func terminatePods(keepsPods: Bool) async {
         for (i, group) in plan.groups.enumerated() {
             let plan = plan
             let pods = await loop.query { pods in
-                pods.active.sorted().filter { pods.life($0).map { plan.group(of: $0.spec.priority) == i } ?? false }
+                pods.started.filter { pods.life($0).map { plan.group(of: $0.spec.priority) == i } ?? false }
             }
             guard let pods, !pods.isEmpty else { continue }
             logger.notice("terminating pods before the shutdown", metadata: ["pods": "\(pods.count)"])
-            for uid in pods { loop.evict(uid, ShutdownPlan.terminationCause(group)) }
             let deadline = Clock.steady() &+ .seconds(group.seconds)
-            while Clock.steady() < deadline, await holdVolumes(pods) {
-                do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+            await withTaskGroup(of: Void.self) { tasks in
+                for uid in pods {
+                    tasks.addTask { [self] in
+                        if keepsPods {
+                            loop.change { $0.pause(uid, graceSeconds: group.seconds) }
+                        } else {
+                            await leaveServices(uid, by: deadline &- .seconds(group.seconds) / 2)
+                            let secondsLeft = (deadline &- Clock.steady() &+ .second / 2) / .second
+                            loop.evict(uid, ShutdownPlan.terminationCause(seconds: max(0, secondsLeft)))
+                        }
+                        await wait(for: uid, until: deadline, while: \.delaysShutdown)
+                    }
+                }
             }
         }
     }
 
-    /// Whether one of the pods still runs or has volumes, which no other node could attach after the shutdown.
-    private func holdVolumes(_ uids: [String]) async -> Bool {
-        await loop.query { pods in uids.contains { pods.life($0)?.holdsVolumes == true } } ?? false
+    /// Returns when the pod gets no more new connections, or at the deadline.
+    private func leaveServices(_ uid: String, by deadline: Nanoseconds) async {
+        guard let life = await loop.query({ $0.life(uid) }) ?? nil, !life.isEnding, Self.isListedAsReady(life) else {
+            return
+        }
+        if Replacement.applies(to: life.apiPod), await askForReplacement(of: life.apiPod, by: deadline) {
+            await wait(for: uid, until: deadline &- 2 * ShutdownPlan.spreadTime) {
+                Replacement(of: $0.apiPod) != .ready
+            }
+        }
+        loop.change { $0.withdraw(uid) }
+        await wait(for: uid, until: deadline &- ShutdownPlan.spreadTime, while: Self.isListedAsReady)
+        let spread = min(deadline, Clock.steady() &+ ShutdownPlan.spreadTime)
+        await wait(for: uid, until: spread) { _ in true }
+    }
+
+    @Sendable private static func isListedAsReady(_ life: PodLife) -> Bool {
+        life.apiPod["status", "conditions"]?.elements.contains { $0["type"] == "Ready" && $0["status"] == "True" }
+            == true
+    }
+
+    /// Returns whether the masters have the request.
+    private func askForReplacement(of pod: JSON, by deadline: Nanoseconds) async -> Bool {
+        let request = Task { [client = executor.client] in try await client.askForReplacement(of: pod) }
+        let timer = Task {
+            try await Task.sleep(for: .nanoseconds(max(0, deadline &- Clock.steady()) / 2))
+            request.cancel()
+        }
+        defer { timer.cancel() }
+        guard case .failure(let error) = await request.result else { return true }
+        logger.warning("\(pod.namespace)/\(pod.name) ends without waiting for a replacement: \(error)")
+        return false
+    }
+
+    private func wait(
+        for uid: String, until deadline: Nanoseconds, while holds: @escaping @Sendable (PodLife) -> Bool
+    ) async {
+        while Clock.steady() < deadline, await loop.query({ $0.life(uid).map(holds) ?? false }) == true {
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+        }
     }
 
     private func recordEvent(_ message: String) {

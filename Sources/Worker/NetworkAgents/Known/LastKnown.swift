@@ -2,12 +2,13 @@
 // With it, a worker that starts without a majority of masters still serves DNS, Services and the pod network.
 import API
 import Logging
+import NodeTrials
 import Synchronization
 
 package final class LastKnown: Sendable {
-    static let saveInterval: Duration = .seconds(1)
+    private static let saveInterval: Duration = .seconds(1)
     /// The time until the next attempt after one that has failed.
-    static let retryInterval: Duration = .seconds(15)
+    private static let retryInterval: Duration = .seconds(15)
 
     package let logger: Logger
     private let folder: String
@@ -16,7 +17,8 @@ package final class LastKnown: Sendable {
 
     package init(folder: String, logger: Logger) { (self.folder, self.logger) = (folder, logger) }
 
-    /// A worker watches each resource at most twice: all objects, and the one that concerns its own node.
+    /// A worker and its node proxy together watch each resource at most twice: all objects, and the one that concerns
+    /// their own node.
     func collection(_ resource: GroupVersionResource, _ options: ListOptions) -> KnownCollection {
         let name = resource.resource + (options.fieldSelector.isEmpty ? "" : "-own")
         return collections.withLock { all in
@@ -24,6 +26,16 @@ package final class LastKnown: Sendable {
             all[name] = collection
             return collection
         }
+    }
+
+    /// Runs until the task is cancelled, and then saves once more.
+    package func keepSaving() async throws {
+        try await Repeater.run {
+            self
+        } step: { known in
+            known.save() ? Self.saveInterval : Self.retryInterval
+        }
+        save()
     }
 
     /// Writes what has changed, and returns whether that has worked. Blocks.

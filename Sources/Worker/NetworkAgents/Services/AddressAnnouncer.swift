@@ -66,9 +66,10 @@ package final class AddressAnnouncer: Sendable {
 
     package func set(_ addresses: AnnouncedAddresses) { mailbox.change { $0.addresses = addresses } }
 
-    /// Hands every address over to other workers, and returns once they have been notified.
-    package func stop() {
-        mailbox.change { $0.isStopped = true }
+    /// Hands every address over to other workers, and returns once they have been notified. Without `handsOver` it
+    /// only falls silent, because a successor on this machine announces the addresses.
+    package func stop(handsOver: Bool = true) {
+        mailbox.change { ($0.isStopped, $0.handsOver) = (true, handsOver) }
         let running = thread.withLock { thread in
             defer { thread = nil }
             return thread
@@ -82,6 +83,7 @@ private final class Mailbox: Sendable {
     struct Content {
         var addresses = AnnouncedAddresses()
         var isStopped = false
+        var handsOver: Bool = true
     }
     private let content = Mutex(Content())
     private let isCutOff: @Sendable () -> Bool
@@ -165,7 +167,7 @@ private final class AnnouncerLoop {
         UrgentLoop.raiseThreadPriority()
         while true {
             let content = mailbox.take()
-            if content.isStopped { return handOverAddresses() }
+            if content.isStopped { return content.handsOver ? handOverAddresses() : () }
             let now = Self.nowMilliseconds()
             if content.addresses != currentAddresses || (now >= nextDeviceRefresh && !currentAddresses.known.isEmpty) {
                 reconcileDevices(content.addresses, now)

@@ -1,5 +1,5 @@
 // Keeps the node's table for the Services `kubernetes` and `kube-dns` as `PublishedEndpoints` decides. Until the
-// Services are known it leaves the table of the last worker alone, so that a restart moves no traffic.
+// Services are known it leaves the table of the last node proxy alone, so that a restart moves no traffic.
 import API
 import Logging
 import NetBalancer

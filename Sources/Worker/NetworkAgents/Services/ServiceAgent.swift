@@ -74,7 +74,7 @@ package final class ServiceAgent: Sendable {
         var hasUnverifiedRules = false
         var failure: String?
         var trialPod: IPAddress?
-        var mastersChangedAt: ContinuousClock.Instant = .now
+        var masterChanges: Int64 = 0
     }
 
     static let batchInterval: Duration = .milliseconds(20)
@@ -99,7 +99,7 @@ package final class ServiceAgent: Sendable {
     /// Whether this node is excluded from, or preferred for, announcing load balancer addresses.
     private let announcerRole = Mutex((isExcluded: true, isPreferred: true))
     private let announcer: AddressAnnouncer?
-    let own: OwnServiceAgent
+    package let own: OwnServiceAgent
     private let board: TrialBoard
     private let progress = Mutex(Progress())
 
@@ -128,7 +128,7 @@ package final class ServiceAgent: Sendable {
         slices.onChange { [weak self] change in
             switch change {
             case .added(_, let slice), .updated(_, _, let slice), .deleted(_, let slice):
-                if slice.key == "default/kubernetes" { self?.progress.withLock { $0.mastersChangedAt = .now } }
+                if slice.key == "default/kubernetes" { self?.progress.withLock { $0.masterChanges += 1 } }
             }
         }
         node.onChange { [weak self] in self?.nodeChanged($0) }
@@ -146,16 +146,17 @@ package final class ServiceAgent: Sendable {
     package var health: ProxyHealth { healthState.withLock { $0 } }
 
     /// Whether the Services are known, and their rules were written or refused.
-    var hasSynced: Bool { progress.withLock { $0.hasSynced } }
+    package var hasSynced: Bool { progress.withLock { $0.hasSynced } }
     /// Whether `repair` must be called again although no rules have changed since.
     var hasUnverifiedRules: Bool { progress.withLock { $0.hasUnverifiedRules } }
     /// Why the kernel has refused the last update.
     var failure: String? { progress.withLock { $0.failure } }
-    package var mastersChangedAt: ContinuousClock.Instant { progress.withLock { $0.mastersChangedAt } }
-    var hasTrialService: Bool { progress.withLock { $0.trialPod != nil } }
+    /// Counts the changes of the endpoints of the Service `kubernetes`.
+    package var masterChanges: Int64 { progress.withLock { $0.masterChanges } }
+    package var hasTrialService: Bool { progress.withLock { $0.trialPod != nil } }
 
     /// Leads the Service at `address`, if there is one, to the trial pod.
-    func setTrialService(_ address: IPAddress?, to podAddresses: [IPAddress]) {
+    package func setTrialService(_ address: IPAddress?, to podAddresses: [IPAddress]) {
         guard let address, let pod = podAddresses.first(where: { $0.family == address.family }),
             let node = places.first?.node, progress.withLock({ $0.trialPod != pod })
         else { return }
@@ -170,10 +171,8 @@ package final class ServiceAgent: Sendable {
         wakeUpSignal.yield()
     }
 
-    /// Runs until the task is cancelled; the rules stay in the kernel, so that services work while the worker restarts.
-    package func run(_ checks: HealthCheckPorts) async throws {
-        // Each `RuleKeeper` maintains the nftables table of one IP family.
-        let keepers = try places.map { try RuleKeeper(place: $0, logger: logger) }
+    /// Returns when the Services, their endpoints and the node are known.
+    package func learn() async throws {
         services.start()
         slices.start()
         node.start()
@@ -182,10 +181,16 @@ package final class ServiceAgent: Sendable {
         try Task.checkCancellation()
         // The DNS server holds queries back until the zone is complete.
         dnsZone.markComplete()
-        let ownRules = Task { await own.run() }
-        defer { ownRules.cancel() }
         await node.startAndSync()
         try Task.checkCancellation()
+    }
+
+    /// Call `learn` first. Runs until the task is cancelled, and leaves the rules in the kernel.
+    package func run(_ checks: HealthCheckPorts) async throws {
+        // Each `RuleKeeper` maintains the nftables table of one IP family.
+        let keepers = try places.map { try RuleKeeper(place: $0, logger: logger) }
+        let ownRules = Task { await own.run() }
+        defer { ownRules.cancel() }
         wakeUpSignal.yield()
         var (isFirstSync, earliestNextSync) = (true, ContinuousClock.now)
         for await _ in wakeUps {
@@ -197,6 +202,10 @@ package final class ServiceAgent: Sendable {
             earliestNextSync = .now + Self.batchInterval
             await checks.sync(healthChecks)
         }
+    }
+
+    /// Ends the watches.
+    package func stop() {
         services.stop()
         slices.stop()
         node.stop()

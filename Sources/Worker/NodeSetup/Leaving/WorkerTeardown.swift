@@ -1,6 +1,6 @@
-// Removes everything that outlives the worker process: containers, containerd, their mounts and cgroups, and the
-// devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them. Data
-// on disk stays. `tern stop` uses it.
+// Removes everything that outlives the worker process: containers, containerd, the node proxy, mounts and cgroups, and
+// the devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them.
+// Data on disk stays. `tern stop` uses it.
 import NodeHost
 import System
 import CRI
@@ -37,7 +37,11 @@ package struct WorkerTeardown {
     /// descriptions of anything that could not be removed.
     package func run(graceSeconds: Int) -> [String] {
         let namespaces: [String] = Self.podNamespaces()
+        let logger = Logger(label: "tern.worker")
+        // The node proxy serves the pods until they have ended.
+        NodeProxyLink(logger: logger).order { $0.stepsAside = true }
         var leftovers = killProcesses(graceSeconds)
+        NodeProxyProcesses(dataDirectory: dataDirectory).endAll(logger)
         func attempt(_ step: () throws -> Void) {
             do { try step() } catch { leftovers.append("\(error)") }
         }
@@ -52,8 +56,6 @@ package struct WorkerTeardown {
         }
         // Delete the directory only if all went well, so that no files are removed through a remaining mount.
         if leftovers.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
-        // Kill the process that keeps the worker's listening sockets open between two runs.
-        SocketKeeper(dataDirectory: dataDirectory, logger: Logger(label: "tern.worker")).release()
         for step in [removeOverlay, removeAddresses, removeTables, removeConfiguration] { attempt(step) }
         for folder in Self.cgroups { Self.removeCgroup(folder) }
         // With the systemd cgroup driver, the pods' parent cgroup has another name than `kubepods`.

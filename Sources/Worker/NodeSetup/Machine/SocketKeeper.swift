@@ -1,13 +1,13 @@
-// Keeps the worker's listening sockets open across a restart, an upgrade or a crash. A small `sleep` process holds
-// copies of them. While no worker runs, the kernel queues DNS queries and new connections instead of refusing them, and
-// the next worker takes the sockets over. A socket is reused only for exactly the same address.
+// Keeps a node's listening sockets open from one node proxy to the next. The process that serves them holds them as its
+// first descriptors, and a worker takes copies from it. While no process accepts, the kernel queues DNS queries and new
+// connections instead of refusing them. A socket is reused only for exactly the same address.
 import CLinux
 import Glibc
 import Logging
 import NIOCore
 import System
 
-/// An address on which a part of the worker listens.
+/// An address on which the node proxy listens.
 package struct ListenEndpoint: Hashable, Sendable {
     package enum Transport: Sendable { case udp, tcp }
     package var transport: Transport
@@ -20,7 +20,7 @@ package struct ListenEndpoint: Hashable, Sendable {
 }
 
 package struct SocketKeeper: Sendable {
-    /// The maximum number of descriptors that are copied from the holder, the `sleep` process.
+    /// The maximum number of descriptors that are copied from the holder.
     private static let socketsMax = 64
     private static let backlog: Int32 = 1024
     /// The size of the receive buffer, enough for a few thousand queries.
@@ -28,7 +28,8 @@ package struct SocketKeeper: Sendable {
     /// How long a holder that was killed may take to end.
     private static let killWaitMilliseconds = 2000
 
-    private let holder: TrackedProcess
+    /// The node proxy. The workers of `5c295531` and earlier start a `sleep` process in its place.
+    package let holder: TrackedProcess
     private let logger: Logger
 
     /// `file` is the pid file of the process that holds the sockets.
@@ -42,47 +43,59 @@ package struct SocketKeeper: Sendable {
         self.init(file: "\(dataDirectory)/sockets.pid", logger: logger)
     }
 
-    /// Returns a listening socket for each address, reusing the previous worker's where possible. The caller owns them.
-    package func open(_ endpoints: [ListenEndpoint]) throws -> [ListenEndpoint: Int32] {
-        let previousHolder = holder.pid
-        let inherited = previousHolder.map(copySockets) ?? []
+    /// Returns a listening socket for each address, reusing the holder's where possible. The caller owns them. An
+    /// address of `optional` that cannot be bound is logged and left out.
+    package func open(
+        _ endpoints: [ListenEndpoint], optional: [ListenEndpoint] = []
+    ) throws -> [ListenEndpoint: Int32] {
         var sockets: [ListenEndpoint: Int32] = [:]
+        let inherited = holder.pid.map(copySockets) ?? []
         for (endpoint, socket) in inherited {
-            if endpoints.contains(endpoint), sockets[endpoint] == nil {
+            if (endpoints + optional).contains(endpoint), sockets[endpoint] == nil {
                 sockets[endpoint] = socket
             } else {
                 close(socket)
             }
         }
-        // The old holder can stay if it has exactly the requested sockets.
-        if sockets.count == endpoints.count, inherited.count == endpoints.count { return sockets }
-        // Stop the old holder, because sockets that are no longer wanted or could not be copied would block their
-        // ports.
-        if let previousHolder { killHolder(previousHolder) }
+        // Sockets that could not be copied would block their ports.
+        if inherited.isEmpty { release() }
         do {
             for endpoint in endpoints where sockets[endpoint] == nil { sockets[endpoint] = try Self.bind(endpoint) }
         } catch {
             for socket in sockets.values { close(socket) }
             throw error
         }
-        startHolder(endpoints.compactMap { sockets[$0] })
+        for endpoint in optional where sockets[endpoint] == nil {
+            do { sockets[endpoint] = try Self.bind(endpoint) } catch {
+                logger.warning("masters reach this node's pods only while the worker runs: \(error)")
+            }
+        }
+        return sockets
+    }
+
+    /// Starts `command` as the new holder of the sockets, and returns its process ID. The former holder goes on.
+    package func startHolder(_ command: [String], _ sockets: [ListenEndpoint: Int32]) throws -> pid_t {
+        let pid = try Subprocess.launch(command, log: nil, keeping: sockets.values.sorted())
+        do { try holder.record(pid) } catch {
+            kill(pid, SIGKILL)
+            throw error
+        }
+        return pid
+    }
+
+    /// In a holder, returns the sockets that it was started with.
+    package static func inherited() -> [ListenEndpoint: Int32] {
+        var sockets: [ListenEndpoint: Int32] = [:]
+        var socket = Subprocess.firstInheritedDescriptor
+        while let endpoint = endpoint(of: socket) {
+            sockets[endpoint] = socket
+            socket += 1
+        }
         return sockets
     }
 
     /// Kills the process that holds the sockets. Their ports become free once the caller has closed its own copies.
     package func release() { if let pid = holder.pid { killHolder(pid) } }
-
-    /// Starts a process that keeps the sockets open while the worker restarts. If that fails, only the restart is
-    /// affected.
-    private func startHolder(_ sockets: [Int32]) {
-        do {
-            // Pass a large number, because not every `sleep` supports "infinity".
-            let pid = try Subprocess.launch(["sleep", "2147483647"], log: "/dev/null", keeping: sockets)
-            try holder.record(pid)
-        } catch {
-            logger.warning("DNS queries will be refused while the worker restarts: \(error)")
-        }
-    }
 
     private func killHolder(_ pid: pid_t) {
         kill(pid, SIGKILL)
@@ -98,7 +111,7 @@ package struct SocketKeeper: Sendable {
         for number in 0..<Int32(Self.socketsMax) {
             let socket = tern_take_descriptor(pid, Subprocess.firstInheritedDescriptor + number)
             guard socket >= 0 else {
-                if errno != EBADF { logger.info("sockets of the last worker: \(String(cString: strerror(errno)))") }
+                if errno != EBADF { logger.info("sockets of the node proxy: \(String(cString: strerror(errno)))") }
                 break
             }
             guard let endpoint = Self.endpoint(of: socket) else {

@@ -1,6 +1,6 @@
 // Keeps the worker's list of masters up to date, because masters can be added after the worker has joined. It fetches
-// their addresses from the API and saves them for the next start. Addresses from the flags are always kept, because the
-// masters may not know that they are reachable there.
+// their addresses from the API and saves them in a file, which the node proxy follows. That also keeps the addresses
+// from the flags, because the masters may not know that they are reachable there.
 import API
 import APIClient
 import Logging
@@ -19,13 +19,9 @@ package struct MasterList: Sendable {
     /// The master that answers may hear of a change a little later than the worker.
     private static let eagerTime: Duration = .seconds(3)
     static let mastersMax = 64
-    /// The masters from the worker's flags.
-    let configured: [Backend]
     /// The file in which the fetched addresses are saved, one per line.
     let file: String
     package let client: RESTClient
-    /// The worker's local load balancer for the API, whose backends are the masters.
-    let balancer: Balancer
     package let logger: Logger
     /// When the endpoints of the Service `kubernetes` have changed last.
     let changedAt: @Sendable () -> ContinuousClock.Instant
@@ -33,14 +29,12 @@ package struct MasterList: Sendable {
     var onSettings: @Sendable (JSON) async -> Void = { _ in }
 
     package init(
-        configured: [Backend], file: String, client: RESTClient, balancer: Balancer, logger: Logger,
+        file: String, client: RESTClient, logger: Logger,
         changedAt: @escaping @Sendable () -> ContinuousClock.Instant,
         onSettings: @escaping @Sendable (JSON) async -> Void = { _ in }
     ) {
-        self.configured = configured
         self.file = file
         self.client = client
-        self.balancer = balancer
         self.logger = logger
         self.changedAt = changedAt
         self.onSettings = onSettings
@@ -83,7 +77,6 @@ package struct MasterList: Sendable {
         let masters = published.prefix(Self.mastersMax).compactMap { Backend($0) }.sorted()
         guard !masters.isEmpty, masters != Self.saved(file) else { return }
         try Files.write(masters.map { "\($0)\n" }.joined(), to: file, isDurable: true)
-        balancer.replace(Array(Set(configured + masters)).sorted())
         logger.notice("the cluster's masters", metadata: ["masters": "\(published.joined(separator: " "))"])
     }
 }

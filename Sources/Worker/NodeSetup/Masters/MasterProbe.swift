@@ -20,12 +20,19 @@ package struct MasterProbe: Sendable {
         await answer(backend, elsewhere: nil, within: timeout).health
     }
 
-    package func answer(_ backend: Backend, elsewhere: UInt64?, within timeout: TimeAmount) async -> Answer {
+    /// `onStreams` gets the ports of this machine's streams at a master that serves its health check.
+    package func answer(
+        _ backend: Backend, elsewhere: UInt64?, within timeout: TimeAmount, onStreams: (Set<Int>) -> Void = { _ in }
+    ) async -> Answer {
         let endpoint = HTTPEndpoint(host: backend.host, port: backend.port, isSecure: true)
         do {
             var request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: timeout)
             if let elsewhere { request.headers.append((LeaderHeader.termName, "\(elsewhere)")) }
             let response = try await client.send(request)
+            if response.status == 200 {
+                onStreams(
+                    Set((response.header(LeaderHeader.streamsName) ?? "").split(byte: ",").compactMap { Int($0) }))
+            }
             let term: UInt64? = response.header(LeaderHeader.termName).flatMap { UInt64($0) }
             return (Self.health(status: response.status) { response.header($0) }, term)
         } catch {

@@ -114,6 +114,8 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var credentialPluginDirectory = ""
     /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
+    /// The command that starts the node proxy.
+    package var nodeProxyCommand: [String] = []
     /// The command that starts the fencing guard; nil if this worker does not fence.
     package var guardCommand: [String]?
     /// See `KubeletConfiguration.control`.
@@ -262,7 +264,7 @@ extension WorkerConfiguration {
     }
 
     package var traits: Set<WorkerTrait> {
-        proxiesServices ? [.readsAnnouncedCondition] : [.readsAnnouncedCondition, .hasForeignProxy]
+        Set([.readsAnnouncedCondition, .hasNodeProxy] + (proxiesServices ? [] : [.hasForeignProxy]))
     }
 
     /// The file that caches the masters' addresses, as last reported by the cluster.
@@ -270,7 +272,10 @@ extension WorkerConfiguration {
 
     /// Addresses and ports that no Service and no host port may take over: the masters' and this worker's own.
     package var reservedPlaces: ReservedAddresses {
-        let ports = [balancerPort, dnsPort, kubeletPort, kubeletHealthPort, proxyHealthPort, proxyStatusPort]
+        let ports = [
+            balancerPort, dnsPort, WorkerTrait.tunnelPort, kubeletPort, kubeletHealthPort, proxyHealthPort,
+            proxyStatusPort
+        ]
         let ownPorts = ports.map { UInt16(clamping: $0) }
         var places: Set<ServiceTarget> = []
         for address in network.nodeAddresses {
@@ -303,4 +308,12 @@ extension WorkerConfiguration {
 /// Detects whether the machine has swap enabled.
 package enum MachineSwap {
     package static var isOn: Bool { (MachineFacts.memory("SwapTotal:") ?? 0) > 0 }
+}
+
+extension WorkerConfiguration {
+    /// Tells this machine's worker that the shutdown which follows is one of the whole cluster.
+    package static func keepPodsAtShutdown() throws {
+        try Files.makeDirectory(Files.parent(of: ShutdownPlan.clusterOffFile))
+        try Files.write("\(Clock.steady())", to: ShutdownPlan.clusterOffFile)
+    }
 }

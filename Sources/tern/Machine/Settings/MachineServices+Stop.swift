@@ -26,8 +26,7 @@ extension MachineServices {
             throw CommandFailure("the worker still runs as process \(runningWorker): stop it first")
         }
         if let runtime = settings["--container-runtime-endpoint"] {
-            // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
-            SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
+            NodeProxyProcesses(dataDirectory: directory).endAll(Logger(label: "tern.stop"))
             try dismissGuard()
             try WorkerTeardown.unmountPersistentVolumes()
             try NodeFence.releasePods()
@@ -43,7 +42,7 @@ extension MachineServices {
             graceSeconds: seconds)
         if failures.isEmpty { try NodeFence.releasePods() }
         try dismissGuard()
-        // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
+        // Kills any other process of the service.
         if Self.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", Self.unit(.worker)])
         }
