@@ -103,6 +103,41 @@ private func describe(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
         await bench.stop()
     }
 
+    @Test func `a Service is reached while one endpoint is dead, and through a pod that terminates`() async throws {
+        let bench = try await PodBench()
+        let (alive, dead) = (
+            try await bench.pod("p", describe), try await bench.pod("q", address: "10.244.1.6", describe)
+        )
+        await dead.server.stop(grace: .zero)
+        try await bench.expose("s", port: 80, to: alive.port, pod: "p")
+        let client = bench.server.client
+        var slice = try await client.get(.endpointSlices, namespace: "default", name: "s-1")
+        var other = slice
+        other["metadata"] = ["name": "s-2", "labels": ["kubernetes.io/service-name": "s"]]
+        other["ports"] = [["name": "main", "port": .int(Int64(dead.port))]]
+        other["endpoints"] = [
+            [
+                "addresses": ["10.244.1.6"], "nodeName": "w1",
+                "targetRef": ["kind": "Pod", "namespace": "default", "name": "q"]
+            ]
+        ]
+        _ = try await client.create(.endpointSlices, namespace: "default", other)
+        func status() throws -> Int {
+            try bench.server.curl("POST", "/api/v1/namespaces/default/services/s:80/proxy/").status
+        }
+        for _ in 0..<8 { #expect(try status() == 200) }
+        try await client.delete(.endpointSlices, namespace: "default", name: "s-2", DeleteOptions())
+        for serves in [true, false] {
+            var endpoint = try #require(slice["endpoints"]?[0])
+            endpoint["conditions"] = ["ready": false, "terminating": true, "serving": .bool(serves)]
+            slice["endpoints"] = [endpoint]
+            slice = try await client.update(.endpointSlices, namespace: "default", name: "s-1", slice)
+            #expect(try status() == (serves ? 200 : 503))
+        }
+        await alive.server.stop(grace: .zero)
+        await bench.stop()
+    }
+
     @Test func `a WebSocket and a body above the API's limit pass through`() async throws {
         let bench = try await PodBench()
         let pod = try await bench.pod("p") { request, response in

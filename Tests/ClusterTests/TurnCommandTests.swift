@@ -22,6 +22,12 @@ struct TurnCommandTests {
             #expect(user.attempt("turn ask m3").contains("not ready: m2"))
             try user.tern("dev start m2")
 
+            try await eventually("m2 is back") { user.attempt("turn ask m3") == "m3 may go now.\n" }
+            try user.tern("config set masters -- --event-ttl 24h")
+            let flags = try user.tern("config")
+            #expect(flags.contains("--event-ttl") && !flags.contains("config apply"), "\(flags)")
+            #expect(try user.tern("turn") == "The turn is free.\n")
+
             try user.tern("backup .tern/backups")
             try installLaterBuild(in: user.folder)
             try await eventually("the plan has no problem") { !user.attempt("upgrade plan").contains("[exit ") }

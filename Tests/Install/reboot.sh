@@ -1,4 +1,5 @@
 # `tern reboot` on three masters and a worker: by hand, interrupted, and by three timers that fire in the same second.
+# Then `tern poweroff`.
 # shellcheck shell=sh disable=SC2154,SC2034 # run.sh sources this after machines.sh
 PARTS=found_fleet . Tests/Install/fleet.sh
 
@@ -58,4 +59,21 @@ done
 power_on_again is_done
 has_rebooted "blue gray green red"; ! is_cordoned || fail "a node stays cordoned"
 kubectl rollout status deployment/hello --timeout=5s
+
+step "the cluster is switched off, and returns with the same pods"
+pods() { kubectl get pods -o 'jsonpath={range .items[*]}{.metadata.uid} {.spec.nodeName}{"\n"}{end}' | sort; }
+are_off() { for each in red green blue gray; do [ -z "$(first_process $each)" ] || return 1; done; }
+before=$(pods)
+refused 'yes' on red tern poweroff </dev/null
+on red tern poweroff --yes | grep 'goes off now'
+eventually 120 are_off
+for each in red green blue gray; do power_off $each; done
+boot red 10.99.0.1; boot green 10.99.0.2
+eventually 60 kubectl get --raw /readyz
+# The leader waits a minute for workers after any start.
+sleep 80
+boot blue 10.99.0.3; boot gray 10.99.0.4
+eventually 180 is_free
+kubectl rollout status deployment/hello --timeout=60s
+[ "$(pods)" = "$before" ] || fail "the pods have changed: $(kubectl get pods -o wide)"
 step "everything passed"

@@ -64,6 +64,8 @@ package struct APIServerConfiguration: Sendable {
     /// The health of the KMS plugins that encrypt values.
     package var plugins: PluginHealth = { nil }
     package var terms: TermExchange?
+    /// Health responses name these connections to balancers.
+    package var upgraded: UpgradedConnections?
     /// Watches the loops of this process.
     package var monitor: LoopMonitor?
     /// The front-proxy client certificate. Aggregated API servers trust the `X-Remote-User` headers because of it.
@@ -153,7 +155,7 @@ package final class APIServer: HTTPService {
         slowRequests = SlowRequests(logger)
         health = HealthChecks(
             store: store, confirmer: objects.confirmer, plugins: configuration.plugins, monitor: configuration.monitor,
-            terms: configuration.terms)
+            terms: configuration.terms, upgraded: configuration.upgraded)
         registerStorageMetrics()
     }
 
@@ -180,6 +182,9 @@ package final class APIServer: HTTPService {
 
     /// Makes `/readyz` fail, while everything is still served.
     package func announceShutdown() { draining.store(true, ordering: .releasing) }
+
+    /// Ends the watches of clients evenly within `period`, but no slower than 200 a second, as kube-apiserver does.
+    package func endWatches(within period: TimeAmount) async { await feed.dismissClients(within: period) }
 
     /// Starts a graceful shutdown: `/readyz` fails and watches end, but requests in flight are answered.
     package func drain() {

@@ -64,6 +64,7 @@ package final class MasterNode: Sendable {
     private let cacheStatus = CacheStatus()
     /// Asks clients to reconnect while this master does not serve.
     private let clientDisconnector: ClientDisconnector
+    private let spread: ClientSpread
     /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
     private let loopbackClient: RESTClient
     private let logger: Logger
@@ -114,7 +115,7 @@ package final class MasterNode: Sendable {
         var settings = try Self.serverSettings(configuration, identity, replica)
         // Heartbeats and writes of Leases get their own executor, so that they do not queue behind other writes.
         let urgent: UrgentLoop = UrgentLoop()
-        settings.leaseExecutor = urgent
+        (settings.leaseExecutor, settings.upgraded) = (urgent, UpgradedConnections())
         peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
         let health = try HealthWatch(configuration, identity, replica, peers, logger)
         let dashboard = Dashboard(replica: replica, peers: peers, health: { health.tree })
@@ -159,8 +160,9 @@ package final class MasterNode: Sendable {
             returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
             heartbeats: HeartbeatService(
                 controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health,
-            dashboard: dashboard, turn: TurnDesk(replica, peers))
-        http = Self.httpServer(configuration, serving, service, group, logger)
+            dashboard: dashboard, turn: TurnDesk(replica, peers), stop: PlannedStop(configuration.stop))
+        http = Self.httpServer(configuration, serving, service, group, logger, upgraded: settings.upgraded)
+        spread = ClientSpread(server.objects, http, address: configuration.advertiseAddress)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)
         leaderTasks = LeaderTasks(
@@ -195,6 +197,7 @@ package final class MasterNode: Sendable {
         watchdog.start()
         offerer.start(replica, serving, keyCheck, on: group)
         trials.start()
+        spread.start(on: group.next())
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start { [http, server] in
@@ -229,29 +232,8 @@ package final class MasterNode: Sendable {
 
     /// Leaves the Service `kubernetes`, transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
-        server.announceShutdown()
-        let settings = Bootstrap.Configuration(
-            apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
-        let client: InProcessClient = server.client()
-        await EndpointPublisher(
-            bootstrap: Bootstrap(client: client, configuration: settings), client: client,
-            serviceAddress: configuration.serviceAddress, replica: replica, peers: peers, logger: logger
-        ).leave()
-        // Connections through the shared address must end while this machine still has it.
-        server.drain()
-        if serving.names.sharedAddress != nil { http.dismissClients() }
-        await offerer.withdraw()
-        trials.stop()
-        watchdog.stop()
-        clientDisconnector.stop()
-        service.health.stop()
-        leaderTasks.end()
-        do {
-            if replica.status.role == .leader { try await replica.transferLeadership(to: nil) }
-        } catch {
-            logger.warning("leadership was not handed over: \(error)")
-        }
-        await http.stop(grace: .seconds(2))
+        await service.stop.run(
+            server, http, sharedAddress: serving.names.sharedAddress, leave: leaveService, handOver: handOver)
         for component in componentServers.withLock({ $0 }) { await component.stop(grace: .milliseconds(10)) }
         await server.finishAudit()
         await etcd?.stop(grace: .seconds(1))
@@ -263,6 +245,30 @@ package final class MasterNode: Sendable {
         await peers.shutdown()
         await tracer?.stop()
         await replica.stop()
+    }
+
+    private func leaveService() async {
+        let settings = Bootstrap.Configuration(
+            apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
+        let client: InProcessClient = server.client()
+        await EndpointPublisher(
+            bootstrap: Bootstrap(client: client, configuration: settings), client: client,
+            serviceAddress: configuration.serviceAddress, replica: replica, peers: peers, logger: logger
+        ).leave()
+    }
+
+    private func handOver() async {
+        await offerer.withdraw()
+        trials.stop()
+        watchdog.stop()
+        clientDisconnector.stop()
+        service.health.stop()
+        leaderTasks.end()
+        do {
+            if replica.status.role == .leader { try await replica.transferLeadership(to: nil) }
+        } catch {
+            logger.warning("leadership was not handed over: \(error)")
+        }
     }
 
     /// Replaces the OpenID Connect issuers.
@@ -398,11 +404,12 @@ package final class MasterNode: Sendable {
 
     private static func httpServer(
         _ configuration: MasterConfiguration, _ serving: ServingCertificate, _ service: any HTTPService,
-        _ group: any EventLoopGroup, _ logger: Logger
+        _ group: any EventLoopGroup, _ logger: Logger, upgraded: UpgradedConnections? = nil
     ) -> HTTPServer {
         var http = HTTPServerConfiguration(
             host: configuration.listenHost, port: configuration.apiPort, tls: serving.tls)
         http.errorResponder = APIServer.answer(to:)
+        (http.upgraded, http.goAwayChance) = (upgraded, configuration.stop.goAwayChance)
         return HTTPServer(configuration: http, service: service, group: group, logger: logger)
     }
 
@@ -469,6 +476,8 @@ package final class MasterNode: Sendable {
         options.canTrust = { WebhookClientConfig($0).problem == nil }
         options.checkTypes = { PolicyTypeCheck(catalogue.current.schema).warnings($0) }
         options.writeDelay = { replica.status.writeDelayMilliseconds }
+        options.isSwitchedOff = { [start = ContinuousClock.now] in TurnDesk.excusesNodes(in: replica, startedAt: start)
+        }
         options.podRanges = configuration.podRanges
         options.nodeLifecycle = configuration.nodeLifecycle
         options.nodeLifecycle.bootMilliseconds = configuration.nodeLifecycle.startupGracePeriodMilliseconds

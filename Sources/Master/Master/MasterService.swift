@@ -47,6 +47,7 @@ struct MasterService: HTTPService {
     let health: HealthWatch
     let dashboard: Dashboard
     let turn: TurnDesk
+    let stop: PlannedStop
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -81,6 +82,7 @@ struct MasterService: HTTPService {
     /// certificate's `isUser` means that the cluster's CA verified it, so that its subject is the user.
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         guard Self.isHandledHere(request.path) else {
+            if stop.refuses(request, response) { return }
             guard let reason = notServingReason else { return server.respond(to: request, response) }
             return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
         }
@@ -108,6 +110,8 @@ struct MasterService: HTTPService {
             node.isUser, node.organizations.contains("system:nodes")
         {
             return server.record(request, response) {
+                // The node would save an outdated list of masters.
+                if let outage = replica.outage { return WaitingService.respond(to: request, response, outage.reason) }
                 sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.settingsHeaders())
             }
         }

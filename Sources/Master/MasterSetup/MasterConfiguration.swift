@@ -35,6 +35,7 @@ package struct MasterConfiguration: Sendable {
     package var storeMetricsPort: Int = 0
     /// Whether the master runs nothing that acts on stored objects, and lets etcd's clients change them.
     package var isInSafeMode: Bool = false
+    package var stop: StopSettings = StopSettings()
     /// Set if the master replaces the kube-apiserver of a test suite.
     package var standIn: StandIn?
     package var machine: MachineHooks = MachineHooks()

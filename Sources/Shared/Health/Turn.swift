@@ -8,6 +8,8 @@ package struct Turn: Hashable, Sendable {
 
     package enum Purpose: String, CaseIterable, Sendable {
         case upgrade, flags, keys, removal, drill, reboot
+        /// The whole cluster is switched off, and the turn ends when all its machines are back.
+        case powerOff
         /// An operator or a script has announced it.
         case work
 
@@ -56,6 +58,9 @@ package struct Turn: Hashable, Sendable {
         guard !id.isEmpty, self.cluster == cluster else { return nil }
     }
 
+    /// Stands for a stored value that cannot be read. It blocks other work, is overdue, and can be released.
+    package static let unreadable: Turn = Turn(id: "unreadable", .work, reason: "work whose record cannot be read")
+
     package var tree: JSON {
         var tree: JSON = [
             "id": .string(id), "purpose": .string(purpose.rawValue), "reason": .string(reason),
@@ -79,6 +84,7 @@ package struct Turn: Hashable, Sendable {
         case .work: "when \(machine ?? "the machine") is back: tern turn release"
         case .flags: "to undo the change: tern turn resume"
         case .upgrade, .keys, .reboot: "to finish it: tern turn resume"
+        case .powerOff: "when all machines are on: tern turn resume; to go on without one: tern turn release"
         case .removal: "repeat '\(reason)', or give it up: tern turn release"
         case .drill: "tern turn release"
         }

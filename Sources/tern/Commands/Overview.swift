@@ -21,7 +21,9 @@ enum Overview {
                 Row(
                     InitCommand.self, JoinCommand.self, TokenCommand.self, AdoptCommand.self,
                     for: "make a cluster, and add machines"),
-                Row(RemoveCommand.self, ReplaceCommand.self, StopCommand.self, for: "take a machine out"),
+                Row(
+                    RemoveCommand.self, ReplaceCommand.self, StopCommand.self, PoweroffCommand.self,
+                    for: "take a machine out, or switch all off"),
                 Row(
                     UpgradeCommand.self, ConfigCommand.self, RebootCommand.self, TurnCommand.self,
                     for: "change one machine at a time"),

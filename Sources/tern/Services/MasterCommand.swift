@@ -105,6 +105,7 @@ package struct MasterCommand: AsyncParsableCommand {
     @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
     var drills: Bool = true
 
+    @OptionGroup(title: "Balancer") var stop: StopArguments
     @OptionGroup(title: "Admission") var admission: AdmissionArguments
     @OptionGroup(title: "Access") var access: AccessArguments
     @OptionGroup(title: "Audit") var audit: AuditArguments
@@ -231,6 +232,7 @@ package struct MasterCommand: AsyncParsableCommand {
         configuration.unreachableTolerationSeconds = defaultUnreachableTolerationSeconds
         (configuration.heartbeatMilliseconds, configuration.electionMilliseconds) = (heartbeatInterval, electionTimeout)
         configuration.quotaBytes = quotaBackendBytes
+        configuration.stop = stop.settings
         configuration.podSecurity = try podSecurity()
         configuration.tracing = try tracing.settings()
         configuration.serviceAccounts = try serviceAccounts.settings()

@@ -49,11 +49,8 @@ struct RemoteCheck: Sendable {
         }
         let slices = ClusterServices.slices(of: name, namespace, reader)
         if slices.isEmpty { return failed("EndpointsNotFound", "cannot find endpointslices for \(serviceName)") }
-        var generator = SystemRandomNumberGenerator()
         let portName = port["name"]?.string ?? ""
-        // Picks any ready endpoint, only to learn whether there is one.
-        let endpoint = EndpointChoice.choose(slices, portName: portName, service, using: &generator) { _ in true }
-        return endpoint != nil
+        return !ClusterServices.choice(of: service, portName: portName, reader).backends.isEmpty
             ? passed
             : failed(
                 "MissingEndpoints",
@@ -66,40 +63,73 @@ struct RemoteCheck: Sendable {
     func fetchDiscovery(
         _ api: RemoteAPI, _ previous: RemoteVersion, _ view: KVView
     ) async throws(RemoteCheckError) -> Discovered {
-        let list = try await get(api, api.path, view)
-        guard let rows = list["resources"]?.array else {
-            throw RemoteCheckError(message: "failing or missing response from \(api.path): no list of resources")
-        }
-        let index = await optionalDocument(api, "/openapi/v3", view)
+        let (endpoint, rows) = try await firstAnswer(api, view).get()
+        let index = await optionalDocument(api, "/openapi/v3", endpoint)
         let openAPIv3URL = index?["paths", "apis/\(api.group)/\(api.version)"]?["serverRelativeURL"]?.string
         // The v3 URL contains a hash, so the same URL means that the schemas have not changed.
         let isUnchanged = openAPIv3URL != nil && openAPIv3URL == previous.openAPIv3URL
         var openAPIv2 = isUnchanged ? previous.openAPIv2 : nil
         if openAPIv2 == nil {
-            openAPIv2 = await optionalDocument(api, "/openapi/v2", view).map { RemoteDocument($0, below: api.path) }
+            openAPIv2 = await optionalDocument(api, "/openapi/v2", endpoint).map { RemoteDocument($0, below: api.path) }
         }
         return Discovered(rows: rows, openAPIv3URL: openAPIv3URL, openAPIv2: openAPIv2)
     }
 
-    /// Fetches a JSON document from an aggregated API server; nil if the request fails.
-    private func optionalDocument(_ api: RemoteAPI, _ path: String, _ view: KVView) async -> JSON? {
-        do throws(RemoteCheckError) { return try await get(api, path, view) } catch { return nil }
+    private typealias Answer = Result<(endpoint: HTTPEndpoint, rows: [JSON]), RemoteCheckError>
+
+    /// Asks several servers at once for their resources. As in kube-apiserver, one answer is enough.
+    private func firstAnswer(_ api: RemoteAPI, _ view: KVView) async -> Answer {
+        let (reader, backend) = (services.objects.reader(view), api.backend)
+        let choice: EndpointChoice
+        do throws(StatusError) {
+            choice = try services.choice(
+                namespace: backend.namespace, name: backend.service, port: backend.port, reader)
+        } catch { return .failure(Self.failure(api, api.path, error.message)) }
+        let endpoints = choice.backends.map { server in
+            var single = choice
+            single.backends = [server]
+            let host = "\(backend.service).\(backend.namespace).svc"
+            return services.endpoint(host, backend.port, isSecure: true, single, reader)
+        }
+        return await withTaskGroup(of: Answer.self) { group in
+            defer { group.cancelAll() }
+            for endpoint in endpoints { group.addTask { await resources(api, at: endpoint) } }
+            // The least message is chosen, so that the condition is not written anew after each check.
+            var failures: [RemoteCheckError] = []
+            for await answer in group {
+                guard case .failure(let error) = answer else { return answer }
+                failures.append(error)
+            }
+            return .failure(failures.min { $0.message < $1.message } ?? Self.failure(api, api.path, "no endpoints"))
+        }
     }
 
-    /// Fetches a JSON document as the user `system:kube-aggregator`. The server's address is looked up in `view`.
-    private func get(_ api: RemoteAPI, _ path: String, _ view: KVView) async throws(RemoteCheckError) -> JSON {
-        func failed(_ message: String) -> RemoteCheckError {
-            RemoteCheckError(
-                message:
-                    "failing or missing response from https://\(api.backend.service).\(api.backend.namespace).svc"
-                    + ":\(api.backend.port)\(path): \(message)"
-            )
-        }
-        let endpoint: HTTPEndpoint
-        do throws(StatusError) {
-            endpoint = try services.endpoint(
-                namespace: api.backend.namespace, name: api.backend.service, port: api.backend.port, view: view)
-        } catch { throw failed(error.message) }
+    private func resources(_ api: RemoteAPI, at endpoint: HTTPEndpoint) async -> Answer {
+        do throws(RemoteCheckError) {
+            guard let rows = try await get(api, api.path, endpoint)["resources"]?.array else {
+                throw RemoteCheckError(message: "failing or missing response from \(api.path): no list of resources")
+            }
+            return .success((endpoint, rows))
+        } catch { return .failure(error) }
+    }
+
+    /// Fetches a JSON document from an aggregated API server; nil if the request fails.
+    private func optionalDocument(_ api: RemoteAPI, _ path: String, _ endpoint: HTTPEndpoint) async -> JSON? {
+        do throws(RemoteCheckError) { return try await get(api, path, endpoint) } catch { return nil }
+    }
+
+    private static func failure(_ api: RemoteAPI, _ path: String, _ message: String) -> RemoteCheckError {
+        RemoteCheckError(
+            message:
+                "failing or missing response from https://\(api.backend.service).\(api.backend.namespace).svc"
+                + ":\(api.backend.port)\(path): \(message)")
+    }
+
+    /// Fetches a JSON document as the user `system:kube-aggregator`.
+    private func get(
+        _ api: RemoteAPI, _ path: String, _ endpoint: HTTPEndpoint
+    ) async throws(RemoteCheckError) -> JSON {
+        func failed(_ message: String) -> RemoteCheckError { Self.failure(api, path, message) }
         let user = UserInfo(name: "system:kube-aggregator", groups: ["system:masters"])
         var request = HTTPClientRequest(
             method: "GET", endpoint: endpoint, target: path,

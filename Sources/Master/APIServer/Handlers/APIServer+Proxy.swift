@@ -98,7 +98,8 @@ extension APIServer {
         guard (1...65535).contains(port) else {
             throw Status.serviceUnavailable("error trying to reach service: unknown port \(Go.quote(name.port))")
         }
-        return podRequest(address, port, node: pod["spec", "nodeName"]?.string, name, reader)
+        let backend = ServiceBackend(address: address, port: port, node: pod["spec", "nodeName"]?.string)
+        return podRequest(to: backend, among: EndpointChoice([backend]), name, reader)
     }
 
     /// Accepts only endpoints that are pods of the Service's namespace, since an EndpointSlice can name any address.
@@ -108,10 +109,7 @@ extension APIServer {
         let portName = try Int(name.port).map { (port) throws(StatusError) in
             try ClusterServices.portName(of: service, port: port)
         }
-        let slices = ClusterServices.slices(of: service.name, service.namespace, reader)
-        var generator = SystemRandomNumberGenerator()
-        let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) {
-            backend in
+        let choice = ClusterServices.choice(of: service, portName: portName ?? name.port, reader) { backend in
             // `backend.pod` has the form `namespace/name`.
             guard let pod = backend.pod?.split(byte: "/"), pod.count == 2, pod[0] == service.namespace,
                 let object = reader.get(.pods, namespace: service.namespace, name: String(pod[1]))
@@ -120,18 +118,17 @@ extension APIServer {
             return Self.isAllowedProxyAddress(backend.address)
                 && addresses.contains { $0["ip"]?.string == backend.address }
         }
-        guard let chosen else {
+        guard let first = choice.backends.first else {
             throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name.name))")
         }
-        return podRequest(chosen.address, chosen.port, node: chosen.node, name, reader)
+        return podRequest(to: first, among: choice, name, reader)
     }
 
-    /// A request to a pod's address, tunnelled through the kubelet of `node` if that is known.
+    /// A request for the address of `first`, which goes to another chosen pod if that one gives no connection.
     private func podRequest(
-        _ address: String, _ port: Int, node: String?, _ name: ProxyName, _ reader: any ObjectReader
+        to first: ServiceBackend, among choice: EndpointChoice, _ name: ProxyName, _ reader: any ObjectReader
     ) -> BackendRequest {
-        let route = clusterServices.route(to: address, port, node: node, reader)
-        let endpoint = HTTPEndpoint(host: address, port: port, isSecure: name.isSecure, via: route)
+        let endpoint = clusterServices.endpoint(first.address, first.port, isSecure: name.isSecure, choice, reader)
         return BackendRequest(endpoint: endpoint, target: "", headers: [])
     }
 

@@ -39,8 +39,9 @@ extension APIServer {
     ) async throws(StatusError) {
         let nodes = try selectedObjects(exchange, .nodes, reader)
         let usageByNode = await fetchUsage(of: nodes, kubelets)
-        let items = nodes.compactMap { node in
-            usageByNode[node.name].map { Self.metricsObject(node, "NodeMetrics", ["usage": $0.node]) }
+        let items = nodes.compactMap { node -> JSON? in
+            guard let usage = usageByNode[node.name], let figures = usage.node else { return .none }
+            return Self.metricsObject(node, "NodeMetrics", ["usage": figures], window: usage.windowSeconds)
         }
         try sendMetrics(exchange, items, "NodeMetrics")
     }
@@ -53,9 +54,9 @@ extension APIServer {
         let nodes = names.compactMap { reader.get(.nodes, namespace: nil, name: $0) }
         let usageByNode = await fetchUsage(of: nodes, kubelets)
         let items = pods.compactMap { pod -> JSON? in
-            let node = usageByNode[pod["spec", "nodeName"]?.string ?? ""]
-            return node?.pods["\(pod.namespace)/\(pod.name)"].map {
-                Self.metricsObject(pod, "PodMetrics", ["containers": $0])
+            guard let node = usageByNode[pod["spec", "nodeName"]?.string ?? ""] else { return .none }
+            return node.pods["\(pod.namespace)/\(pod.name)"].map {
+                Self.metricsObject(pod, "PodMetrics", ["containers": $0], window: node.windowSeconds)
             }
         }
         try sendMetrics(exchange, items, "PodMetrics")
@@ -76,14 +77,14 @@ extension APIServer {
     }
 
     /// Builds the NodeMetrics or PodMetrics of `object`. The members of `usage` are copied to its top level.
-    private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON) -> JSON {
+    private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON, window: Int64) -> JSON {
         let now = JSON.string(Timestamp.text(Timestamp.nowSeconds()))
         var metadata: JSON = ["name": .string(object.name), "creationTimestamp": now]
         if !object.namespace.isEmpty { metadata["namespace"] = .string(object.namespace) }
         if !object.labels.isEmpty { metadata["labels"] = object["metadata", "labels"] }
         var item: JSON = [
             "kind": .string(kind), "apiVersion": "metrics.k8s.io/v1beta1", "metadata": metadata, "timestamp": now,
-            "window": "10s"
+            "window": .string("\(window)s")
         ]
         for member in usage.object ?? [:] { item[member.key] = member.value }
         return item
@@ -122,7 +123,7 @@ extension APIServer {
                         guard response.status == 200, let json = Wire.parse(response.body) else {
                             return (node.name, nil)
                         }
-                        return (node.name, NodeUsage(json, now: Timestamp.nowSeconds()))
+                        return (node.name, NodeUsage(json))
                     } catch {
                         logger.info("failed to get usage from the kubelet of \(node.name): \(error)")
                         return (node.name, nil)

@@ -22,6 +22,7 @@ struct HealthChecks: Sendable {
     var plugins: PluginHealth = { nil }
     var monitor: LoopMonitor?
     var terms: TermExchange?
+    var upgraded: UpgradedConnections?
     /// Records the result of each check for `/metrics/slis`.
     let results = HealthResults()
     /// How long an interruption must last before health responses also carry `retry-after`. Older load
@@ -129,7 +130,9 @@ struct HealthChecks: Sendable {
     private func headers(_ exchange: Exchange) -> [(String, String)] {
         guard let terms else { return leaderHeaders }
         let term: UInt64 = terms(exchange.request.header(LeaderHeader.termName).flatMap { UInt64($0) })
+        let ports = (upgraded?.ports(of: exchange.request.remoteHost) ?? []).map(String.init).joined(separator: ",")
         return leaderHeaders + [(LeaderHeader.termName, "\(term)")]
+            + (ports.isEmpty ? [] : [(LeaderHeader.streamsName, ports)])
     }
 
     /// The headers that tell load balancers whether this master serves.

@@ -1,5 +1,5 @@
-// Finds the server behind a Service when a master calls it: for admission and conversion webhooks, aggregated APIs and
-// proxy subresources. Masters have no route to pods, so they connect through the kubelet of the endpoint's node.
+// Finds the servers behind a Service when a master calls it: for admission and conversion webhooks, aggregated APIs and
+// proxy subresources. Masters have no route to pods, so they connect through a tunnel of the endpoint's node.
 import API
 import Admission
 import KVCore
@@ -9,44 +9,96 @@ import Objects
 /// Resolves Services by the Services, EndpointSlices and Nodes of a view.
 struct ClusterServices: ServiceResolver {
     let objects: ResourceStore
-    /// Reaches pods through their kubelets; nil if the master connects to pods directly.
+    /// Reaches pods through their nodes; nil if the master connects to pods directly.
     let kubelets: KubeletAccess?
 
     func endpoint(
         namespace: String, name: String, port: Int, view: KVView
     ) throws(StatusError) -> HTTPEndpoint {
         let reader = objects.reader(view)
+        return endpoint(
+            "\(name).\(namespace).svc", port, isSecure: true,
+            try choice(namespace: namespace, name: name, port: port, reader), reader)
+    }
+
+    /// The servers of a Service's port; never none.
+    func choice(
+        namespace: String, name: String, port: Int, _ reader: ViewReader
+    ) throws(StatusError) -> EndpointChoice {
         guard let service = reader.get(.services, namespace: namespace, name: name) else {
             throw Status.notFound(.services, name)
         }
         if service["spec", "type"]?.string == "ExternalName" {
-            throw Status.serviceUnavailable("unsupported service type \"ExternalName\"")
+            let host = service["spec", "externalName"]?.string ?? ""
+            return EndpointChoice([ServiceBackend(address: host, port: port)])
         }
-        let portName = try Self.portName(of: service, port: port)
-        let slices = Self.slices(of: name, namespace, reader)
+        let choice = Self.choice(of: service, portName: try Self.portName(of: service, port: port), reader)
+        guard !choice.backends.isEmpty else {
+            throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name))")
+        }
+        return choice
+    }
+
+    static func choice(
+        of service: JSON, portName: String, _ reader: ViewReader,
+        where isAcceptable: (ServiceBackend) -> Bool = { _ in true }
+    ) -> EndpointChoice {
         var generator = SystemRandomNumberGenerator()
-        guard
-            let backend = EndpointChoice.choose(
-                slices, portName: portName, service, using: &generator, where: { _ in true })
-        else { throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name))") }
-        // The Service's DNS name is the one that TLS verifies; the connection goes to the address in `via`.
-        return HTTPEndpoint(
-            host: "\(name).\(namespace).svc", port: port, isSecure: true,
-            via: route(to: backend.address, backend.port, node: backend.node, reader))
+        return EndpointChoice(
+            slices(of: service.name, service.namespace, reader), portName: portName, service, using: &generator,
+            isSilent: { name in
+                reader.get(.nodes, namespace: nil, name: name).map(Self.isSilentWorker) ?? false
+            }, where: isAcceptable)
     }
 
-    /// The route to an address: through the kubelet of its node, or directly if that is no worker of Tern.
-    func route(to address: String, _ port: Int, node: String?, _ reader: any ObjectReader) -> HTTPRoute {
-        guard let kubelets, let node, let object = reader.get(.nodes, namespace: nil, name: node),
-            !object.isStockNode, let kubelet = kubelets.endpoint(of: object)
-        else { return HTTPRoute(host: address, port: port) }
-        let relay = HTTPRelay(host: kubelet.host, port: kubelet.port, tls: kubelets.tunnelTLS(object))
-        return HTTPRoute(host: address, port: port, relay: relay)
+    /// Whether the node's worker does not report, while its node proxy and its pods may still serve.
+    private static func isSilentWorker(_ node: JSON) -> Bool {
+        WorkerTrait.declared(by: node).contains(.hasNodeProxy)
+            && node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }?["status"] == "Unknown"
     }
 
-    /// The name of the Service's port with this number.
+    /// An endpoint with the routes to all chosen servers. `host` is the name that TLS verifies. The tunnels of kubelets
+    /// come last, because they end with the worker's process.
+    func endpoint(
+        _ host: String, _ port: Int, isSecure: Bool, _ choice: EndpointChoice, _ reader: any ObjectReader
+    ) -> HTTPEndpoint {
+        let all = choice.backends.map { self.routes(to: $0, reader) }
+        let routes = all.compactMap(\.first) + all.flatMap { $0.dropFirst() }
+        var endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure, via: routes.first)
+        (endpoint.fallbacks, endpoint.isDoubtful) = (Array(routes.dropFirst()), choice.isDoubtful)
+        return endpoint
+    }
+
+    /// The routes to a server, the best one first. A server that is on no worker of Tern is reached directly.
+    private func routes(to backend: ServiceBackend, _ reader: any ObjectReader) -> [HTTPRoute] {
+        guard let kubelets, let node = Self.node(of: backend, reader), !node.isStockNode,
+            let kubelet = kubelets.endpoint(of: node)
+        else { return [HTTPRoute(host: backend.address, port: backend.port)] }
+        // A firewall that was set up for an earlier release passes only the kubelet's port.
+        let hasProxy =
+            WorkerTrait.declared(by: node).contains(.hasNodeProxy)
+            && !kubelets.isForeign(kubelet.host, WorkerTrait.tunnelPort)
+        let tls = kubelets.tunnelTLS(node)
+        return ((hasProxy ? [WorkerTrait.tunnelPort] : []) + [kubelet.port]).map { port in
+            HTTPRoute(
+                host: backend.address, port: backend.port, relay: HTTPRelay(host: kubelet.host, port: port, tls: tls))
+        }
+    }
+
+    /// An endpoint that was written by hand may name a pod's address without its node.
+    private static func node(of backend: ServiceBackend, _ reader: any ObjectReader) -> JSON? {
+        if let name = backend.node { return reader.get(.nodes, namespace: nil, name: name) }
+        guard let address = IPAddress(backend.address) else { return nil }
+        return reader.list(.nodes, namespace: nil).first { node in
+            (node["spec", "podCIDRs"]?.elements ?? []).contains { CIDR($0.string ?? "")?.contains(address) == true }
+        }
+    }
+
+    /// The name of the Service's TCP port with this number.
     static func portName(of service: JSON, port: Int) throws(StatusError) -> String {
-        let servicePort = service["spec", "ports"]?.elements.first { $0["port"]?.int == Int64(port) }
+        let servicePort = service["spec", "ports"]?.elements.first {
+            $0["port"]?.int == Int64(port) && $0["protocol"]?.string ?? "TCP" == "TCP"
+        }
         guard let servicePort else {
             throw Status.serviceUnavailable("no service port \(port) found for service \(Go.quote(service.name))")
         }
@@ -66,51 +118,6 @@ struct ClusterServices: ServiceResolver {
             return true
         }
         return matching
-    }
-}
-
-/// A server behind a Service.
-struct ServiceBackend: Hashable, Sendable {
-    var address: String
-    var port: Int
-    var node: String?
-    /// `namespace/name` of the endpoint's pod.
-    var pod: String?
-}
-
-/// Chooses among the endpoints of a Service. Pure: the caller passes the random number generator.
-enum EndpointChoice {
-    /// A random ready endpoint with a port named `portName` that `isAcceptable` accepts, preferably of the Service's
-    /// first address family.
-    static func choose(
-        _ slices: [JSON], portName: String, _ service: JSON, using generator: inout some RandomNumberGenerator,
-        where isAcceptable: (ServiceBackend) -> Bool
-    ) -> ServiceBackend? {
-        let family = service["spec", "ipFamilies"]?[0]?.string
-        let shuffledSlices = slices.shuffled(using: &generator)
-        let preferred = shuffledSlices.filter { $0["addressType"]?.string == family }
-        let others = shuffledSlices.filter {
-            $0["addressType"]?.string != family && $0["addressType"]?.string != "FQDN"
-        }
-        for slice in preferred + others {
-            let ports = slice["ports"]?.elements ?? []
-            guard let port = ports.first(where: { ($0["name"]?.string ?? "") == portName })?["port"]?.int,
-                (1...65535).contains(port)
-            else { continue }
-            let ready = (slice["endpoints"]?.elements ?? []).filter { $0["conditions", "ready"]?.bool != false }
-            let backends = ready.shuffled(using: &generator).lazy.compactMap { backend($0, Int(port)) }
-            if let chosen = backends.first(where: isAcceptable) { return chosen }
-        }
-        return nil
-    }
-
-    private static func backend(_ endpoint: JSON, _ port: Int) -> ServiceBackend? {
-        guard let address = endpoint["addresses"]?[0]?.string, IPAddress(address) != nil else { return nil }
-        let target = endpoint["targetRef"]
-        let isPod = target?["kind"]?.string == "Pod"
-        return ServiceBackend(
-            address: address, port: port, node: endpoint["nodeName"]?.string,
-            pod: isPod ? "\(target?["namespace"]?.string ?? "")/\(target?["name"]?.string ?? "")" : nil)
     }
 }
 

@@ -122,6 +122,15 @@ final class ResourceHub {
     }
 
     /// Removes the watches of clients; those of this process stay.
+    var clientWatcherCount: Int { watchers.all.values.count { !$0.subscription.isInProcess } }
+
+    /// Removes up to `limit` of the clients' watchers that have caught up.
+    func removeClientWatchers(limit: Int) -> [Watcher] {
+        let chosen = Array(watchers.all.lazy.filter { !$0.value.subscription.isInProcess }.prefix(limit))
+        for (id, _) in chosen { watchers.remove(id) }
+        return chosen.map(\.value)
+    }
+
     func removeClientWatchers() -> [Watcher] {
         let all = Array(watchers.all.values) + Array(catchingUp.values)
         for (id, watcher) in watchers.all where !watcher.subscription.isInProcess { watchers.remove(id) }

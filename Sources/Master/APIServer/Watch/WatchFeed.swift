@@ -91,6 +91,27 @@ final class WatchFeed: Sendable {
         }
     }
 
+    /// Ends the watches that clients have now in small batches, and returns after the last.
+    func dismissClients(within period: TimeAmount) async {
+        let (step, batchMin): (TimeAmount, Int) = (.milliseconds(100), 20)
+        var stepsLeft = Int(period.nanoseconds / step.nanoseconds)
+        while stepsLeft > 0 {
+            let isDone: Bool = await withCheckedContinuation { [stepsLeft] continuation in
+                eventLoop.scheduleTask(in: step) {
+                    let hubs = self.state.value.hubsByPrefix.values
+                    var room = max(batchMin, hubs.reduce(0) { $0 + $1.clientWatcherCount } / stepsLeft)
+                    for hub in hubs where room > 0 {
+                        let watchers = hub.removeClientWatchers(limit: room)
+                        room -= watchers.count
+                        self.end(watchers)
+                    }
+                    continuation.resume(returning: room > 0)
+                }
+            }
+            stepsLeft = isDone ? 0 : stepsLeft - 1
+        }
+    }
+
     /// Sets the served resources. The watches of a changed or removed resource end.
     func serve(_ resources: [ResourceSchema]) {
         eventLoop.execute {

@@ -117,11 +117,13 @@ struct NamespaceSweep: Sendable {
         let finalizers = (namespace["spec", "finalizers"]?.elements ?? []).compactMap(\.string)
         guard namespace.isBeingDeleted, finalizers.contains("kubernetes") else { return ReconcileResult() }
         var remainders: [RemainingObjects] = []
+        // A group that becomes available during the sweep is not swept in this round.
+        let skipped = served.unavailable()
         for phase in phases where !remainders.contains(where: \.blocksDeletion) {
             for resource in phase { remainders.append(await deleteAll(resource, namespace.name, leader)) }
         }
         // The namespace may still contain objects of unavailable API groups.
-        let unavailable = served.unavailable()
+        let unavailable = Set(skipped + served.unavailable()).sorted()
         let conditions = NamespaceConditions.make(remainders, unavailable: unavailable, now: leader.now())
         var changes = updateConditions(namespace, conditions)
         let isBlocked = remainders.contains(where: \.blocksDeletion) || !unavailable.isEmpty

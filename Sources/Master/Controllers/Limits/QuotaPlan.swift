@@ -11,7 +11,12 @@ enum QuotaPlan {
         let hard = quota["spec", "hard"] ?? [:]
         let scopes = QuotaScopes(quota["spec"])
         var used: [String: Quantity] = [:]
-        for member in hard.object ?? [:] { used[member.key] = .zero }
+        for member in hard.object ?? [:] {
+            // A kind that is not served at the moment keeps its count, as in Kubernetes.
+            let isUncounted =
+                member.key.hasPrefix("count/") && !objects.keys.contains { QuotaUsage.canUse(member.key, $0) }
+            used[member.key] = isUncounted ? Quantity(quota["status", "used", member.key]) ?? .zero : .zero
+        }
         for (resource, items) in objects {
             for item in items where scopes.matches(item, resource) {
                 for (name, amount) in QuotaUsage.of(item, resource, now: now) {

@@ -49,9 +49,11 @@ package struct NodeLifecyclePlan: Sendable {
     let now: Int64
     /// The nodes that may have lost power together with this master.
     let booting: Set<String>
+    /// Whether a node may get a new NoExecute taint.
+    let evicts: Bool
 
-    package init(_ options: NodeLifecycleOptions, now: Int64, booting: Set<String> = []) {
-        self.booting = booting
+    package init(_ options: NodeLifecycleOptions, now: Int64, booting: Set<String> = [], evicts: Bool = true) {
+        (self.booting, self.evicts) = (booting, evicts)
         self.options = options
         self.now = now
     }
@@ -173,7 +175,7 @@ package struct NodeLifecyclePlan: Sendable {
             $0.taint.effect == "NoExecute" && ($0.taint.key == Self.notReady || $0.taint.key == Self.unreachable)
         }
         if isTainted { evictionLimiter.exempt(node.name) }
-        if !isTainted, node.ready != "False", booting.contains(node.name) { return false }
+        if !isTainted, !evicts || (node.ready != "False" && booting.contains(node.name)) { return false }
         return evictionLimiter.allowsEviction(node.name, in: node.zoneKey, now: now, options)
     }
 

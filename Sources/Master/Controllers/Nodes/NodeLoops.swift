@@ -108,7 +108,7 @@ struct NodeLoops: ControllerArea {
                 steady < bootEnd ? Set(liveness.keys).subtracting(health.withLock { $0.renewed }) : []
             judge.log(nodes, liveness, booting: booting, now: steady)
             let round = memory.withLock { memory in
-                NodeLifecyclePlan(settings, now: now, booting: booting).round(
+                NodeLifecyclePlan(settings, now: now, booting: booting, evicts: !options.isSwitchedOff()).round(
                     nodes, &memory, liveness: { liveness[$0] ?? .heard },
                     pods: { caches.pods.values("node:\($0)") })
             }

@@ -41,6 +41,8 @@ package struct ControllerOptions: Sendable {
     package var monitor: LoopMonitor = LoopMonitor()
     /// The longest time that a recent write took in the store, in milliseconds.
     package var writeDelay: @Sendable () -> Int64 = { 0 }
+    /// Whether the cluster is being switched off or on as a whole. No node then gets a taint that evicts its pods.
+    package var isSwitchedOff: @Sendable () -> Bool = { false }
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
 

@@ -101,7 +101,11 @@ package final class PodView: Sendable {
     /// Whether the pod is being deleted and says that a taint of its node is the reason.
     let isEvictedByTaint: Bool
     let removal: PodRemoval?
-    let awaitsReplacement: Bool
+    let replacement: Replacement?
+    /// When the replacement was asked for; 0 if that is unknown.
+    let replacementAskedAt: Int64
+    /// Whether the scheduler has found no node for the pod.
+    let isUnschedulable: Bool
 
     package init(_ json: JSON) {
         let spec = json["spec"] ?? .null
@@ -148,7 +152,10 @@ package final class PodView: Sendable {
         isEvictedByTaint = isBeingDeleted && json.condition("DisruptionTarget")?["reason"] == "DeletionByTaintManager"
         let disruption: JSON? = json.condition("DisruptionTarget")
         removal = disruption?["status"] == "True" ? disruption?["reason"]?.string.flatMap(PodRemoval.init) : nil
-        awaitsReplacement = Replacement(of: json) == .awaited
+        replacement = Replacement(of: json)
+        replacementAskedAt =
+            Replacement.condition(of: json)?["lastTransitionTime"]?.string.flatMap(Timestamp.milliseconds) ?? 0
+        isUnschedulable = scheduledCondition?["status"] == "False"
         isEdited = json.generation > 1
         isFenceable = FenceTerms.applies(to: json)
         let isActive: Bool = !isBeingDeleted && phase != "Succeeded" && phase != "Failed"

@@ -29,8 +29,14 @@ package struct ReplicaPlan: Sendable {
     let kind: ReplicaKind
     let object: JSON
     let now: Int64
+    private let mayOverlap: @Sendable (PodView) -> Bool
 
-    package init(_ kind: ReplicaKind, _ object: JSON, now: Int64) {
+    /// `mayOverlap` tells whether a second copy of a replica may run beside it.
+    package init(
+        _ kind: ReplicaKind, _ object: JSON, now: Int64,
+        mayOverlap: @escaping @Sendable (PodView) -> Bool = { _ in true }
+    ) {
+        self.mayOverlap = mayOverlap
         self.kind = kind
         self.object = object
         self.now = now
@@ -47,14 +53,10 @@ package struct ReplicaPlan: Sendable {
         let activePods = owned.filter { !$0.isBeingDeleted }
         // As in Kubernetes, a crowded node counts only for a set that has an owner.
         let related: [PodView] = object.controllerReference == nil ? [] : activePods + siblings
-        if !object.isBeingDeleted { changes += scale(activePods, related: related) }
+        let leaving = LeavingReplicas(owned, wanted: wanted, now: now, mayOverlap: mayOverlap)
+        if !object.isBeingDeleted { changes += scale(leaving.staying, related: related) }
         changes += status(activePods, terminating: owned.count - activePods.count, failure: failure)
-        guard activePods.count(where: \.isReady) >= wanted else { return changes }
-        let replaced: JSON = ["status": ["conditions": [Replacement.ready.condition]]]
-        return changes
-            + owned.filter(\.awaitsReplacement).map {
-                .patch(.pods, Target($0), subresource: "status", .strategic, replaced)
-            }
+        return changes + leaving.changes + LeavingReplicas.removals(among: pods.filter { $0.owner?.uid == object.uid })
     }
 
     private var wanted: Int64 { object.number("spec", "replicas", or: 1) }

@@ -72,7 +72,7 @@ struct WorkloadLoops: ControllerArea {
             guard let object = cache.get(key) else { return ReconcileResult() }
             let pods = caches.pods.ownedOrAdoptable(by: object, kind.selector(of: object))
             let siblings = siblings(of: object, cache).flatMap { caches.pods.values("owner:\($0.uid)") }
-            let plan = ReplicaPlan(kind, object, now: leader.now())
+            let plan = ReplicaPlan(kind, object, now: leader.now()) { caches.mayOverlap($0, of: object) }
             let result = await leader.perform(plan.changes(pods, siblings: siblings))
             recordPodEvents(result, object, leader)
             guard let failure = result.failures.first(where: \.isAboutPods) else { return result }

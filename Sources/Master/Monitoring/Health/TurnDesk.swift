@@ -15,6 +15,8 @@ package struct TurnDesk: Sendable {
 
     private static let key: Key = Key(Turn.path)
     private static let attemptsMax: Int = 5
+    /// A machine that has not returned from a power-off after this time counts as lost.
+    private static let returnSeconds: Double = 600
 
     private let replica: Replica
     private let peers: MasterPeers
@@ -24,9 +26,16 @@ package struct TurnDesk: Sendable {
     /// A free turn keeps its key, so that its revision never repeats.
     static func stored(in replica: Replica) -> (turn: Turn?, revision: Revision) {
         guard let record = replica.view().get(key) else { return (nil, .zero) }
-        let tree: JSON
-        do { tree = try JSON.parse(record.value) } catch { tree = [:] }
-        return (Turn(stored: tree, cluster: "\(replica.configuration.clusterID)"), record.modRevision)
+        do {
+            let tree = try JSON.parse(record.value)
+            return (Turn(stored: tree, cluster: "\(replica.configuration.clusterID)"), record.modRevision)
+        } catch { return (.unreadable, record.modRevision) }
+    }
+
+    /// Whether nodes may be away because the cluster is being switched off, or was until this master started.
+    package static func excusesNodes(in replica: Replica, startedAt: ContinuousClock.Instant) -> Bool {
+        guard let turn = stored(in: replica).turn, turn.purpose == .powerOff else { return false }
+        return .now - startedAt < .seconds(returnSeconds) || abs(Timestamp.nowSeconds() - turn.began) < returnSeconds
     }
 
     /// `own` gives this master's answer to `/tern/status`.

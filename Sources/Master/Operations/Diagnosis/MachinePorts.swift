@@ -14,8 +14,9 @@ package struct MachinePorts: Hashable, Sendable {
     /// The ports without which a service with these settings does not work.
     package init(of settings: ServiceFlags) {
         guard settings.role == .master else {
-            // A worker needs the kubelet's port, and the tunnel's port if the overlay is VXLAN.
-            ports = ["10250/tcp"] + ((settings["--overlay"] ?? "vxlan") == "vxlan" ? [Self.vxlanPort] : [])
+            // A worker needs the ports of kubelet and node proxy, and that of the overlay if it is VXLAN.
+            let overlay = (settings["--overlay"] ?? "vxlan") == "vxlan" ? [Self.vxlanPort] : []
+            ports = ["10250/tcp", "\(WorkerTrait.tunnelPort)/tcp"] + overlay
             return
         }
         // A master needs the ports of the API, of the store's clients and of the store's peers.

@@ -77,9 +77,9 @@ package enum KubernetesFlags {
         (
             "Leave it out: the limits of requests and connections are fixed. See docs/reference/limits.md.",
             [
-                "request-timeout", "min-request-timeout", "kubelet-timeout", "goaway-chance",
+                "request-timeout", "min-request-timeout", "kubelet-timeout",
                 "http2-max-streams-per-connection", "disable-http2-serving", "max-connection-bytes-per-sec", "permit-*",
-                "livez-grace-period", "shutdown-*", "aggregator-reject-forwarding-redirect"
+                "livez-grace-period", "aggregator-reject-forwarding-redirect"
             ]
         ),
         (
@@ -113,7 +113,7 @@ package enum KubernetesFlags {
             "Use the default StorageClass or a CSI driver: see docs/operate/storage.md.",
             ["pv-recycler-*", "flex-volume-plugin-dir", "external-cloud-volume-plugin", "enable-hostpath-provisioner"]
         ),
-        ("Leave it out: masters reach pods through the kubelets.", ["egress-selector-config-file"]),
+        ("Leave it out: masters reach pods through their nodes.", ["egress-selector-config-file"]),
         (
             "Leave it out: each node serves the Service 'kubernetes' itself.",
             ["endpoint-reconciler-type", "kubernetes-service-node-port"]

@@ -1,5 +1,5 @@
-// Moves the pods off a node that is to be removed or rebooted. Evictions respect disruption budgets. A drain that fails leaves the
-// node as schedulable as it was.
+// Moves the pods off a node that is to be removed or rebooted. A replica is evicted only when its replacement is ready,
+// and evictions respect disruption budgets. A drain that fails leaves the node as schedulable as it was.
 import API
 import Objects
 
@@ -7,6 +7,9 @@ package struct NodeDrain: Sendable {
     package struct Timeout: Error, CustomStringConvertible {
         package let description: String
     }
+
+    /// A replica is evicted without a ready replacement after this time, or after half of the drain's.
+    private static let replacementWait: Duration = .seconds(120)
 
     private let node: JSON
     private let client: any ObjectClient
@@ -54,9 +57,14 @@ package struct NodeDrain: Sendable {
 
     private func evictAll(seconds: Int) async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
+        let patience: ContinuousClock.Instant = .now + min(Self.replacementWait, .seconds(seconds) / 2)
         while true {
             var waiting: [String] = []
             for pod in try await pods() where Self.mustMove(pod) {
+                if .now < patience, try await awaitsReplacement(pod) {
+                    waiting.append("\n  \(pod.namespace)/\(pod.name): its replacement is not ready")
+                    continue
+                }
                 waiting.append("\n  \(pod.namespace)/\(pod.name): \(await evict(pod) ?? "it is ending")")
             }
             if waiting.isEmpty { return }
@@ -67,6 +75,15 @@ package struct NodeDrain: Sendable {
             }
             try await Task.sleep(for: .seconds(1))
         }
+    }
+
+    /// Asks for the replacement of a replica that serves, and returns whether that is still awaited.
+    private func awaitsReplacement(_ pod: JSON) async throws(StatusError) -> Bool {
+        let isReady = pod["status"]?[list: "conditions"].contains { $0["type"] == "Ready" && $0["status"] == "True" }
+        guard Replacement.applies(to: pod), !pod.isBeingDeleted, isReady == true else { return false }
+        if let state = Replacement(of: pod) { return state == .awaited }
+        do { try await client.askForReplacement(of: pod) } catch { guard error.isNotFound else { throw error } }
+        return true
     }
 
     /// Returns the reason if the eviction is refused.

@@ -118,8 +118,6 @@ package struct ClusterReboot {
         try await Wait(seconds: 10).insist { try await machines.facts(of: member)?["reboot"] }
     }
 
-    private func node(_ name: String) async throws -> JSON? { try await machines.nodes().first { $0.name == name } }
-
     /// Ends the command, which cannot see its own machine return.
     private struct OwnReboot: Error {}
 
@@ -220,15 +218,11 @@ package struct ClusterReboot {
                 hasRebooted = try await wait.showing("\(member.name) is back").insist {
                     let boot = try await cluster.machines.facts(of: member)?["reboot", "boot"]?.string
                     guard boot != before.boot || !needsNewBoot else { throw CommandFailure("it has not rebooted") }
-                    try await cluster.requireService(of: member, boot: boot)
+                    try await cluster.machines.requireService(of: member, boot: boot)
                     return boot != before.boot
                 }
                 try await wait.showing("the workloads of \(member.name) are ready").insist {
-                    if before.uncordons {
-                        _ = try await cluster.client.patch(
-                            .nodes, namespace: nil, name: before.machine, subresource: nil, type: .merge,
-                            ["spec": ["unschedulable": .null]])
-                    }
+                    try await before.undoCordon(cluster.client)
                     if let pod = before.workloads.awaitedPod(among: try await cluster.client.allPods()) {
                         throw CommandFailure("the pod \(pod) is not ready")
                     }
@@ -240,16 +234,18 @@ package struct ClusterReboot {
             if hasRebooted { printLine("\(member.name) is back") }
         }
     }
+}
 
+extension ClusterMachines {
     /// Throws unless the machine's master and its node are ready, and the node has reported since this boot.
-    private func requireService(of member: MemberVersion, boot: String?) async throws {
+    func requireService(of member: MemberVersion, boot: String?) async throws {
         if member.role == .master {
-            let facts = try await machines.connection.masterFacts(identity: machines.identity).first {
+            let facts = try await connection.masterFacts(identity: identity).first {
                 $0.name == member.name
             }
             guard Spare.isReady(facts?.status) else { throw CommandFailure("its master is not ready") }
         }
-        guard let node = try await node(member.name.lowercased()) else { return }
+        guard let node = try await nodes().first(where: { $0.name == member.name.lowercased() }) else { return }
         guard NodeEvidence(node).readiness == .ready,
             node["status", "nodeInfo", "bootID"]?.string?.filter(\.isHexDigit) == boot
         else {

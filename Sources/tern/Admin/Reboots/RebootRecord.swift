@@ -1,4 +1,5 @@
-// A reboot keeps this record in the cluster's turn, so that any master can finish it. No I/O.
+// A reboot keeps this record in the cluster's turn, so that any master can finish it.
+import API
 
 struct RebootRecord: Hashable {
     /// The machines that have not been rebooted yet, by their names in lower case.
@@ -29,5 +30,17 @@ struct RebootRecord: Hashable {
             "boot": boot,
             "uncordons": "\(uncordons)", ReadyWorkloads.key: workloads.text
         ]
+    }
+}
+
+extension RebootRecord {
+    /// Lets the machine's node take pods again, if the reboot has cordoned it and it still exists.
+    func undoCordon(_ client: any ObjectClient) async throws(StatusError) {
+        guard uncordons, !machine.isEmpty else { return }
+        do {
+            _ = try await client.patch(
+                .nodes, namespace: nil, name: machine, subresource: nil, type: .merge,
+                ["spec": ["unschedulable": .null]])
+        } catch { guard error.isNotFound else { throw error } }
     }
 }

@@ -18,13 +18,15 @@ extension ClusterTarget {
         }
         if hasBooted { try Files.remove(ClusterReboot.marker) }
         guard let (turn, isAbandoned) = current else { return printLine("The turn is free.") }
-        let isAwaited = hasBooted && turn.purpose == .reboot && RebootRecord(turn.record).boot == formerBoot
+        let isAwaited =
+            hasBooted && [.reboot, .powerOff].contains(turn.purpose) && RebootRecord(turn.record).boot == formerBoot
         // Work that has begun since then is not that machine's to finish.
         if hasBooted, !isAwaited { return printLine("The turn no longer waits for this machine: \(turn.summary).") }
         guard isAbandoned || isAwaited else { throw TurnRequest.Refusal.held(turn, isOverdue: false) }
         switch (turn.purpose, turn.record["key"].flatMap { ClusterKey(rawValue: $0) }) {
         case (.upgrade, _): try await ClusterUpgrade(self, backups: turn.record["backups"]).apply(seconds: seconds)
         case (.reboot, _): try await ClusterReboot(self, seconds: seconds).resume(turn)
+        case (.powerOff, _): try await ClusterPowerOff(self, seconds: seconds).resume(turn)
         case (.flags, _): try await ConfigRollout(self, seconds: seconds).apply()
         case (.keys, let key?) where turn.record["step"] == "finish":
             try await ClusterKeys(self).finish(key, seconds: seconds, consent: .given)

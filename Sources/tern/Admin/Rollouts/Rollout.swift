@@ -152,9 +152,17 @@ final class Rollout: Sendable {
 
     /// A renewal that fails makes the turn overdue at worst, and the next step finds out whether it is lost.
     private func keepRenewing() async throws {
+        var isFailing = false
         while true {
             try await Task.sleep(for: patience.renewal)
-            do { try await confirm() } catch is TurnRequest.Refusal { return } catch { continue }
+            do {
+                try await confirm()
+                isFailing = false
+            } catch is TurnRequest.Refusal { return } catch {
+                try Task.checkCancellation()
+                if !isFailing { say("warning: the turn cannot be renewed now, so it may show as overdue: \(error)") }
+                isFailing = true
+            }
         }
     }
 

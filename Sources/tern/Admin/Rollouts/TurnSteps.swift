@@ -93,6 +93,7 @@ package struct TurnSteps {
                 ? "" : isAbandoned ? " Its work stays unfinished." : " Its command stops before its next step."
             try consent.obtain("This ends the turn of \(turn.summary).\(effect)")
         }
+        if turn.purpose == .reboot { try await RebootRecord(turn.record).undoCordon(connection.client) }
         _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")
         printLine("The turn is free.")
     }
@@ -100,7 +101,9 @@ package struct TurnSteps {
     /// Whether the machine's master, its node and its workloads are ready, as far as it has them.
     private func isBack(_ machine: String, _ workloads: ReadyWorkloads) async throws -> Bool {
         do {
-            let master = try await MasterStanding(target).masters.first { $0.name == machine }
+            let masters = try await MasterStanding(target).masters
+            guard !masters.isEmpty else { return false }
+            let master = masters.first { $0.name.lowercased() == machine.lowercased() }
             if let master, !Spare.isReady(master.status) { return false }
             let node = try await connection.client.get(.nodes, namespace: nil, name: machine.lowercased())
             guard NodeEvidence(node).readiness == .ready else { return false }

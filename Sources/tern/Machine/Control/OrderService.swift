@@ -34,7 +34,9 @@ package struct OrderService: Sendable {
             try folder.propose(
                 try folder.write(try MachineConfig(order.details)),
                 seconds: Int(order.details["timeoutSeconds"]?.int ?? 0))
-        case .reboot: try RebootSwitch.press(as: role)
+        case .reboot: try RebootSwitch.press(.reboot, as: role)
+        case .powerOff: try RebootSwitch.press(.powerOff, as: role)
+        case .keepPods: try WorkerConfiguration.keepPodsAtShutdown()
         case .keepConfig: try RunningConfig.keep(try MachineConfig(order.details), in: folder)
         }
         return [:]

@@ -1,5 +1,5 @@
-// How one of the package's services reboots its machine. The master has no right to, so it leaves a file in its runtime
-// directory, for which `tern-reboot-order.path` waits.
+// Lets one of the package's services reboot its machine or switch it off. The master has no right to, so it leaves a file
+// in its runtime directory, for which `tern-reboot-order.path` or `tern-poweroff-order.path` waits.
 import API
 import Glibc
 import Operations
@@ -7,6 +7,15 @@ import Program
 import System
 
 package enum RebootSwitch {
+    /// The raw value is the verb of systemctl.
+    enum Action: String {
+        case reboot
+        case powerOff = "poweroff"
+
+        /// The answer to the order leaves meanwhile. At a power-off, the other masters must get their orders too.
+        var delaySeconds: Int { self == .reboot ? 2 : 5 }
+    }
+
     /// Debian's packages make this file when only a reboot completes their update.
     private static let requestFile: String = "/run/reboot-required"
 
@@ -16,20 +25,20 @@ package enum RebootSwitch {
         try (environmentVariable("TERN_BOOT") ?? Files.text("/proc/sys/kernel/random/boot_id")).filter(\.isHexDigit)
     }
 
-    private static var orderFile: String? { getenv("RUNTIME_DIRECTORY").map { "\(String(cString: $0))/reboot" } }
+    private static var orderFolder: String? { environmentVariable("RUNTIME_DIRECTORY") }
 
     /// nil unless this process can reboot the machine.
     static func facts(as role: ServiceFlags.Role) throws -> JSON? {
-        guard MachineControl.isSupervised, role == .worker || orderFile != nil else { return .none }
-        return ["boot": .string(try bootID()), "isRequired": .bool(Files.exists(requestFile))]
+        guard MachineControl.isSupervised, role == .worker || orderFolder != nil else { return .none }
+        return ["boot": .string(try bootID()), "isRequired": .bool(Files.exists(requestFile)), "powersOff": true]
     }
 
-    /// The reboot begins two seconds later, so that the answer to the order leaves first.
-    static func press(as role: ServiceFlags.Role) throws {
+    static func press(_ action: Action, as role: ServiceFlags.Role) throws {
         guard try facts(as: role) != .none else { throw Status.badRequest("it does not run as the package's service") }
-        if role == .master, let orderFile { return try Files.write("", to: orderFile) }
+        if role == .master, let orderFolder { return try Files.write("", to: "\(orderFolder)/\(action.rawValue)") }
         try Subprocess.run([
-            "systemd-run", "--collect", "--property=ExecStartPre=/bin/sleep 2", "--no-block", "systemctl", "reboot"
+            "systemd-run", "--collect", "--property=ExecStartPre=/bin/sleep \(action.delaySeconds)", "--no-block",
+            "systemctl", action.rawValue
         ])
     }
 }

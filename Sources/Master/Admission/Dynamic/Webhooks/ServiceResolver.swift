@@ -5,7 +5,7 @@ import NetHTTP
 
 /// Resolves a Service to an endpoint that a master can call.
 package protocol ServiceResolver: Sendable {
-    /// A random ready endpoint behind the Service's `port`. The server's certificate must have the name
+    /// The routes to some servers behind the Service's `port`. A server's certificate must have the name
     /// `NAME.NAMESPACE.svc`. Throws Kubernetes' errors for an unknown Service, an unknown port and no ready endpoint.
     func endpoint(
         namespace: String, name: String, port: Int, view: KVView
