@@ -19,6 +19,7 @@ from machines import TAG, Machine
 
 Object = dict[str, Any]
 CORE: str = "/api/v1/namespaces/default"
+VERDICT: str = "/tern/health?format=json"  # it has the status 503 unless the verdict is ok
 IDLE: dict[tuple[str, str], tuple[http.client.HTTPSConnection, float]] = {}
 
 
@@ -60,7 +61,7 @@ class API:
             form = "application/merge-patch+json" if method == "PATCH" else "application/json"
             link.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
             response = link.getresponse()
-            if response.status >= 300:
+            if response.status >= 300 and (path, response.status) != (VERDICT, 503):
                 raise Unanswered(f"{subject}: {response.status} {response.read(300)!r}")
             yield from response if "watch=" in path else [response.read()]
             if link.sock and "watch=" not in path:

@@ -28,6 +28,7 @@ class Law(StrEnum):
     INFORMER = "the informer equals a fresh list"
     SERVICE = "the cluster serves, or the verdict's remedy works"
     MANUAL = "the manual's commands work"
+    TURN = "planned work never takes a second master, or leaves a state that the verdict does not name"
 
 
 class Broken(Exception):
@@ -69,6 +70,9 @@ class Cluster:
         self.pods_max: int = 110
         self.has_settings: bool = False
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
+        self.has_turn: bool = True  # releases without it lack `tern reboot` too
+        self.reboots: list[str] = []  # the machines that have rebooted in this step
+        self.excused: str = ""  # a master that has lost its power so recently that planned work cannot know
 
     def __getitem__(self, name: str) -> Machine:
         return self.machines[name]
@@ -79,6 +83,11 @@ class Cluster:
 
     def others(self, name: str) -> list[Machine]:
         return [self[each] for each in MASTERS if each != name]
+
+    def learn_abilities(self) -> None:
+        """Asks the installed program what its release can do."""
+        self.has_generations = "--original-is-gone" in self["m1"].run("tern restore --help").output
+        self.has_turn = "resume" in self["m1"].run("tern turn --help").output
 
     def moment(self) -> Moment:
         return Moment(self.clients.owed, self.pods_max, (self[self.desk].root / "var/lib/tern/pki/ca.crt").read_text())

@@ -3,17 +3,22 @@
 import itertools
 import json
 import re
+import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-from api import API, CORE, Object, Unanswered, fetch, is_ready
+from api import API, CORE, VERDICT, Object, Unanswered, fetch, is_ready
 from cluster import Broken, Cluster, Law, eventually, slowness
 from load import ENTRIES, REPLICAS
-from machines import SHARED
+from machines import SHARED, Machine
 from plan import MASTERS, NAMES, WORKERS, Kind
 
 # For the cluster to heal by itself, and for each remedy. Fencing takes 35 s.
 PATIENCE_SECONDS: int = 50
 ROUNDS: int = 4
+RAFT_PORT: int = 2380
+KEY_FILES: tuple[str, ...] = ("ca.crt", "store-ca.crt", "front-proxy-ca.crt", "sa.key")
 
 
 def require(holds: object, law: Law, evidence: str) -> None:
@@ -81,6 +86,86 @@ def setting_holds(cluster: Cluster) -> None:
     for name, node in cluster.api.named("/api/v1/nodes").items():
         found = int(node["status"]["capacity"]["pods"])
         require(found == cluster.pods_max, Law.WRITES, f"{name} has --max-pods {found}, not {cluster.pods_max}")
+
+
+@contextmanager
+def one_master_at_a_time(cluster: Cluster) -> Iterator[None]:
+    """Looks five times a second whether two masters are down together."""
+    ended, seen = threading.Event(), []
+
+    def is_down(name: str) -> bool:
+        return not cluster[name].listens(RAFT_PORT) and name != cluster.excused
+
+    def watch() -> None:
+        while not seen and not ended.wait(0.2):
+            down = [name for name in MASTERS if is_down(name)]
+            # The first one may have returned before the second one went.
+            if len(down) > 1 and is_down(down[0]):
+                seen.append(f"{down} are down together at {time.strftime('%T')}")
+
+    thread = threading.Thread(target=watch)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+        # This replaces the failure of a command, which the lost majority may have caused.
+        require(not seen, Law.TURN, "".join(seen))
+
+
+def build_of(master: Machine) -> str:
+    return str(API(master, master.address).call("GET", "/version")["gitCommit"])
+
+
+def refuses_external_addresses(master: Machine) -> bool:
+    """Whether the master runs with the admission plugin DenyServiceExternalIPs."""
+    service = {"metadata": {"name": "probe"}, "spec": {"externalIPs": ["10.99.0.251"], "ports": [{"port": 80}]}}
+    try:
+        API(master, master.address).call("POST", f"{CORE}/services?dryRun=All", service)
+    except Unanswered as error:
+        if "external IPs" not in str(error):
+            raise
+        return True
+    return False
+
+
+def keys_of(master: Machine) -> frozenset[str]:
+    texts = ((master.root / "var/lib/tern/pki" / file).read_text() for file in KEY_FILES)
+    return frozenset(block for text in texts for block in re.findall(r"-----BEGIN[^-]*-----([^-]*)", text))
+
+
+def turn_of(cluster: Cluster) -> Object | None:
+    turn: Object | None = API(cluster[cluster.desk]).call("GET", "/tern/turn")["turn"]
+    return turn
+
+
+def turn_is_free(cluster: Cluster) -> None:
+    turn = turn_of(cluster)
+    require(not turn, Law.TURN, f"the work has ended, and still has the turn: {turn}")
+
+
+def verdict_has(master: Machine, names: set[str], state: str = "a command has stopped") -> None:
+    try:
+        findings = API(master, master.address).call("GET", VERDICT).get("findings", [])
+    except json.JSONDecodeError as error:
+        raise Unanswered(f"{master} has no verdict yet") from error
+    found = {finding["name"] for finding in findings}
+    require(found & names, Law.TURN, f"{state}, and the verdict of {master} has only {sorted(found)}")
+
+
+def is_named(cluster: Cluster) -> None:
+    """Every master's verdict names a taken turn, and masters that differ. The masters' own comparison is not used."""
+    masters = [cluster[name] for name in MASTERS]
+    looks = {"build": build_of, "flags": refuses_external_addresses, "keys": keys_of}
+    if turn := turn_of(cluster):
+        names, state = {"planned-work", "turn-overdue"}, f"'{turn['reason']}' has the turn"
+    elif parts := [part for part, look in looks.items() if len({look(master) for master in masters}) > 1]:
+        names, state = {"masters-differ"}, f"the masters differ in {parts}"
+    else:
+        return
+    for master in masters:
+        verdict_has(master, names, state)
 
 
 def follow_verdict(cluster: Cluster, tried: set[str]) -> None:

@@ -2,12 +2,14 @@
 
 import os
 import re
+import socket
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from Harness.commands import attempt, run
 from Harness.machines import as_root, together
+from Harness.network import entered
 
 COMMAND_SECONDS_MAX: int = 900
 
@@ -94,6 +96,20 @@ class Machine:
     @property
     def disk(self) -> Path:
         return WORK / f"{self.label}.disk"
+
+    @property
+    def has_halted(self) -> bool:
+        """Whether its systemd has ended without a power cut."""
+        pid = self.pid
+        return bool(pid) and not Path("/proc", pid).exists() and pid == self.pid
+
+    def listens(self, port: int) -> bool:
+        """Asks from the machine itself, so that the answer comes at once and needs no switch."""
+        try:
+            with entered(f"/run/netns/{self.namespace}"), socket.create_connection((self.address, port), 1):
+                return True
+        except OSError:
+            return False
 
     def insert_disk(self, saved: Path | None = None) -> None:
         delete(self.root, self.disk)

@@ -27,6 +27,19 @@ class Kind(StrEnum):
     ROLLBACK = auto()
     CLONE = auto()
     POWER = auto()
+    REBOOT = auto()
+    RIVALS = auto()
+    HANGUP = auto()
+    ORPHAN = auto()
+
+    @property
+    def needs_turn(self) -> bool:
+        return self in (Kind.REBOOT, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN)
+
+    @property
+    def is_planned(self) -> bool:
+        """Whether its commands take the cluster's turn."""
+        return self.needs_turn or self in (Kind.REMOVE, Kind.KEYS, Kind.UPGRADE, Kind.SETTING)
 
     @property
     def targets(self) -> tuple[str, ...]:
@@ -79,7 +92,7 @@ def generate(seed: int, count: int) -> list[Step]:
     for _ in range(count):
         kind = dice.choices(list(Kind), [each.weight for each in Kind])[0]
         mishap = dice.choices(list(Mishap), [3, 2, 1, 1])[0]
-        if kind in (Kind.DEPLOY, Kind.SNAPSHOT):
+        if kind in (Kind.DEPLOY, Kind.SNAPSHOT, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN):
             mishap = Mishap.NONE
         steps.append(Step(kind, dice.choice(kind.targets), dice.randrange(100), mishap))
     return steps

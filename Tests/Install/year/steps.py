@@ -1,16 +1,17 @@
 """What the operator does in each step, by the manual and by what the commands print."""
 
-import hashlib
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 
 import load
+import planned
 from api import API, CORE
 from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
 from Harness.machines import together
-from laws import require, setting_holds, settle
-from machines import LAYERS, SHARED, WORK, Machine, add_package, copy_disk, host
+from laws import is_named, one_master_at_a_time, require, setting_holds, settle, turn_is_free
+from machines import SHARED, WORK, Machine, add_package, copy_disk, host
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Step
 
 STORE: str = "/var/lib/tern/store"
@@ -41,7 +42,7 @@ def install(cluster: Cluster, package: Path) -> None:
 def found(cluster: Cluster, package: Path) -> None:
     """Leaves a backup and a snapshot that are out of date already."""
     install(cluster, package)
-    cluster.has_generations = "--original-is-gone" in cluster["m1"].run("tern restore --help").output
+    cluster.learn_abilities()
     eventually(cluster.clients.write)
     cluster.record("# the Deployment web, the fenced StatefulSet db, a writing client and an informer start")
     eventually(lambda: load.deploy(cluster.api))
@@ -55,14 +56,23 @@ def found(cluster: Cluster, package: Path) -> None:
 def take(cluster: Cluster, step: Step) -> None:
     cluster.step = step
     cluster.record(f"## {step}")
-    if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.RECOVER, Kind.REMOVE, Kind.KEYS, Kind.ADDRESS, Kind.UPGRADE):
+    if step.kind.needs_turn and not cluster.has_turn:
+        cluster.record("# this release has no turn, so the step is left out")
+        return
+    if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.RECOVER, Kind.REMOVE, Kind.ADDRESS):
         cluster.snapshot = None
-    ACTIONS[step.kind](cluster, step)
+    # The newer program carries out an upgrade, also that of a release without the turn.
+    is_watched = step.kind.is_planned and (cluster.has_turn or step.kind is Kind.UPGRADE)
+    with one_master_at_a_time(cluster) if is_watched else nullcontext():
+        ACTIONS[step.kind](cluster, step)
     settle(cluster)
     if cluster.has_settings:
         if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.ROLLBACK):
             eventually(lambda: cluster.run(cluster[cluster.desk], "tern config apply"), 30)
         eventually(lambda: setting_holds(cluster), 60)
+    if cluster.has_turn:
+        eventually(lambda: is_named(cluster), 30)
+        eventually(lambda: turn_is_free(cluster), 10)
 
 
 def deploy(cluster: Cluster, step: Step) -> None:
@@ -233,43 +243,6 @@ def remove(cluster: Cluster, step: Step) -> None:
     cluster.enrol(step.name, cluster.invitation(step.name in MASTERS))
 
 
-def keys(cluster: Cluster, step: Step) -> None:
-    key = ("cluster", "store", "service-accounts", "front-proxy")[step.choice % 4]
-    cluster.desk = step.name
-    cluster.fumble(cluster[step.name], f"tern keys replace {key}", 20, cluster["w1"])
-    for other in cluster.others(step.name) if key == "cluster" else []:
-        cluster.run(other, "tern kubeconfig >/etc/tern/kubeconfig")
-    cluster.fumble(cluster[step.name], f"tern keys finish {key}", 10, cluster.others(step.name)[0])
-
-
-def install_later_build(cluster: Cluster) -> None:
-    """The same program, with the stamp of another commit of one second later."""
-    cluster.record("# every machine gets the program of a later commit")
-    program = bytearray((LAYERS[0] / "usr/bin/tern").read_bytes())
-    commit = re.findall(r"commit ([0-9a-f]+)", host('"$1" version', LAYERS[0] / "usr/bin/tern"))
-    if not commit or not (stamp := re.search(commit[0].encode() + rb"[0-9a-f]* (\d+)", program)):
-        raise SystemExit("an upgrade needs a program that make has built in a git clone")
-    program[stamp.start() : stamp.end()] = f"{hashlib.sha1(stamp[0]).hexdigest()} {int(stamp[1]) + 1}".encode()
-    LAYERS.insert(0, SHARED / f"build-{len(LAYERS)}")
-    (LAYERS[0] / "usr/bin").mkdir(parents=True)
-    (LAYERS[0] / "usr/bin/tern").write_bytes(program)
-    (LAYERS[0] / "usr/bin/tern").chmod(0o755)
-    command = f"cp /shared/{LAYERS[0].name}/usr/bin/tern /usr/bin/tern.new && mv /usr/bin/tern.new /usr/bin/tern"
-    together(lambda machine: cluster.run(machine, command), cluster.machines.values())
-
-
-def upgrade(cluster: Cluster, step: Step) -> None:
-    cluster.run(cluster[step.name], "tern backup /var/backups/tern --keep 14")
-    if cluster.newer:
-        add_package(cluster.newer, WORK / "pc-newer")
-        host('cp "$1" "$shared/newer.deb"', cluster.newer)
-        together(lambda machine: cluster.run(machine, "dpkg -i /shared/newer.deb"), cluster.machines.values())
-        cluster.newer, cluster.has_generations = None, True
-    else:
-        install_later_build(cluster)
-    cluster.fumble(cluster[step.name], "tern upgrade apply", 20, cluster["w1"])
-
-
 def setting(cluster: Cluster, step: Step) -> None:
     value = 20 + step.choice
     cluster.has_settings = cluster.has_generations
@@ -386,12 +359,16 @@ ACTIONS: dict[Kind, Callable[[Cluster, Step], None]] = {
     Kind.RECOVER: recover,
     Kind.REPLACE: lambda cluster, step: cluster.replace(step.name),
     Kind.REMOVE: remove,
-    Kind.KEYS: keys,
-    Kind.UPGRADE: upgrade,
+    Kind.KEYS: planned.keys,
+    Kind.UPGRADE: planned.upgrade,
     Kind.SETTING: setting,
     Kind.ADDRESS: address,
     Kind.SNAPSHOT: snapshot,
     Kind.ROLLBACK: rollback,
     Kind.CLONE: clone,
     Kind.POWER: power,
+    Kind.REBOOT: planned.reboot,
+    Kind.RIVALS: planned.rivals,
+    Kind.HANGUP: planned.hangup,
+    Kind.ORPHAN: planned.orphan,
 }
