@@ -1,6 +1,7 @@
 // Proxy subresources and calls to Services: a stand-in for a kubelet opens tunnels to servers of the test, as if they
 // were pods.
 import API
+import APIServer
 import Foundation
 import NIOCore
 import NetHTTP
