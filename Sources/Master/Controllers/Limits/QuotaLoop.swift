@@ -75,7 +75,9 @@ struct QuotaLoop: ControllerArea {
         caches.pods.onChange { [self] _, old, new in
             guard let old, let new else { return }
             // After a resize, the amounts in the status count too.
-            if old.isFinished != new.isFinished || old.isBeingDeleted != new.isBeingDeleted || new.isEdited {
+            if old.isFinished != new.isFinished || old.isBeingDeleted != new.isBeingDeleted || new.isEdited
+                || old.replacement != new.replacement
+            {
                 enqueueQuotas(new.namespace)
             }
         }

@@ -49,7 +49,7 @@ extension HTTPClient {
             chosen.timeout = deadline - .now()
             do { return try await attempt(chosen) } catch {
                 guard error.isSafeToRepeat else { throw error }
-                routeFailures.record(chosen.endpoint)
+                if !request.endpoint.isDoubtful { routeFailures.record(chosen.endpoint) }
                 firstError = firstError ?? error
             }
         }
@@ -93,7 +93,8 @@ extension HTTPClient {
                     for loser in requests[..<index] { routeFailures.record(loser.endpoint) }
                     return .success(index)
                 case .ended(let index, let error?):
-                    routeFailures.record(requests[index].endpoint)
+                    // A refusal costs the next request no time, and its server may be back by then.
+                    if .now() >= deadline { routeFailures.record(requests[index].endpoint) }
                     errors[index] = error
                     if errors.count == requests.count { return .failure(errors[0] ?? error) }
                     isNextDue = index == started - 1

@@ -20,7 +20,8 @@ extension HTTP1ServerHandler: ResponseSink {
         switch operation {
         case .complete(let response): sendComplete(response, active)
         case .head(let status, let headers, let isPaced):
-            (self.isPaced, latestRequestAt) = (isPaced, nil)
+            self.isPaced = isPaced
+            if !headers.contains(where: { $0.0.lowercased() == "content-length" }) { latestRequestAt = nil }
             sendHead(status, headers, active)
         case .data(let bytes): sendData(bytes, active)
         case .end: sendEnd(active)

@@ -160,7 +160,7 @@ extension HTTP2ServerStream: ResponseSink {
         case (.complete(let response), .serving): send(response, writer)
         case (.head(let status, let headers, let isPaced), .serving):
             if isPaced { stream.markPaced() }
-            unfinishedSince = nil
+            if !headers.contains(where: { $0.0.lowercased() == "content-length" }) { unfinishedSince = nil }
             state = .streaming
             sendHead(status, headers, length: nil, isLast: false)
         case (.data(let bytes), .streaming) where !isHeadRequest: stream.send(bytes)

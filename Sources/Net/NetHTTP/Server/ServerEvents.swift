@@ -2,8 +2,8 @@
 import NIOCore
 import Synchronization
 
-/// Fired into a connection's pipeline, whose handler notes when its oldest unfinished request arrived. A watch, a
-/// followed log and an upgraded connection never finish by themselves, so they do not count.
+/// Fired into a connection's pipeline, whose handler notes when its oldest unfinished request arrived. A streamed
+/// response of unknown length and an upgraded connection may never finish, so they do not count.
 final class WorkQuery {
     private(set) var oldest: NIODeadline?
 

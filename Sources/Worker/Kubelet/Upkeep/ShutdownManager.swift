@@ -96,6 +96,7 @@ package final class ShutdownManager: Sendable {
 
     /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
     private func terminatePods(keepsPods: Bool) async {
+        if await !loop.awaitPods() { logger.warning("the node's pods are not all known, so some may end abruptly") }
         for (i, group) in plan.groups.enumerated() {
             let plan = plan
             let pods = await loop.query { pods in
@@ -123,9 +124,9 @@ package final class ShutdownManager: Sendable {
 
     /// Returns when the pod gets no more new connections, or at the deadline.
     private func leaveServices(_ uid: String, by deadline: Nanoseconds) async {
-        guard let life = await loop.query({ $0.life(uid) }) ?? nil, !life.isEnding, Self.isListedAsReady(life) else {
-            return
-        }
+        guard let life = await loop.query({ $0.life(uid) }) ?? nil, !life.isEnding else { return }
+        // A pod that is not ready yet must not join a Service while it ends.
+        guard Self.isListedAsReady(life) else { return loop.change { $0.withdraw(uid) } }
         if Replacement.applies(to: life.apiPod), await askForReplacement(of: life.apiPod, by: deadline) {
             await wait(for: uid, until: deadline &- 2 * ShutdownPlan.spreadTime) {
                 Replacement(of: $0.apiPod) != .ready
