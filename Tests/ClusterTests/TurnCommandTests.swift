@@ -12,13 +12,20 @@ struct TurnCommandTests {
             #expect(user.attempt("turn take m9 --reason disk").contains("no machine 'm9'"))
             try await eventually("m2 may go") { user.attempt("turn ask m2") == "m2 may go now.\n" }
             try user.tern("turn take m2 --reason disk")
+            let members = try user.tern("member list").split(separator: "\n")
+            let third = try #require(members.first { $0.contains("\tm3\t") }).prefix { $0 != "\t" }
+            for words in ["turn take m2 --reason fan", "member remove \(third) --yes"] {
+                #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
+            }
+            #expect(user.attempt("turn release m3").contains("The turn stays"))
+            #expect(user.attempt("turn release </dev/null").contains("--yes"))
             try user.tern("dev kill m2")
             for words in ["turn ask m3", "turn take m3 --reason fan", "keys replace front-proxy"] {
                 #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
             }
             try await eventually("the verdict names the work") { user.attempt("doctor").contains("planned: disk") }
-            #expect(user.attempt("turn release --timeout 1s").contains("is not back"))
-            try user.tern("turn release --timeout 0")
+            #expect(user.attempt("turn release m2 --timeout 1s").contains("is not back"))
+            try user.tern("turn release m2 --timeout 0")
             #expect(user.attempt("turn ask m3").contains("not ready: m2"))
             try user.tern("dev start m2")
 

@@ -81,7 +81,7 @@ package struct Turn: Hashable, Sendable {
     /// The command that ends an overdue turn.
     package var remedy: String {
         switch purpose {
-        case .work: "when \(machine ?? "the machine") is back: tern turn release"
+        case .work: "when \(machine ?? "the machine") is back: tern turn release \(machine ?? "--yes")"
         case .flags: "to undo the change: tern turn resume"
         case .upgrade, .keys, .reboot: "to finish it: tern turn resume"
         case .powerOff: "when all machines are on: tern turn resume; to go on without one: tern turn release"

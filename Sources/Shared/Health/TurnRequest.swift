@@ -138,7 +138,9 @@ package struct TurnRequest: Hashable, Sendable {
     package func granted(after stored: Turn?, spare: Spare, cluster: String, now: Double) throws(Refusal) -> Turn {
         var new = turn
         (new.began, new.cluster) = (now, cluster)
-        let isAnnouncedAgain = turn.purpose == .work && stored?.purpose == .work && stored?.machine == turn.machine
+        let isAnnouncedAgain =
+            turn.purpose == .work && stored?.purpose == .work && stored?.machine == turn.machine
+            && stored?.reason == turn.reason
         if let stored, stored.id == turn.id || isAnnouncedAgain {
             if claim == .renew { new = stored }
             if isAnnouncedAgain { new.record = stored.record }

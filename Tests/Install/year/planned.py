@@ -147,7 +147,7 @@ def reboot_work(cluster: Cluster, names: tuple[str, ...]) -> Work:
 def announced_work(name: str) -> Work:
     """The operator stops the master only if it has got the turn."""
     pause = "systemctl stop tern-master && sleep 5 && systemctl start tern-master"
-    return Work(f"tern turn take {name} --reason 'a new disk' --for 10m && {pause} && tern turn release")
+    return Work(f"tern turn take {name} --reason 'a new disk' --for 10m && {pause} && tern turn release {name}")
 
 
 def chosen_work(cluster: Cluster, step: Step, kind: str, master: Machine) -> Work:

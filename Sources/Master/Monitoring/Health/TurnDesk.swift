@@ -104,8 +104,10 @@ package struct TurnDesk: Sendable {
 
     private func write(_ value: JSON, after revision: Revision) async throws(ProposeError) -> Bool {
         let isUnchanged = Compare(range: KeyRange(Self.key), .equal, .modRevision(revision))
-        return try await replica.propose(Txn(compares: [isUnchanged], success: [.put(Self.key, value.serialized())]))
-            .succeeded
+        var txn = Txn(compares: [isUnchanged], success: [.put(Self.key, value.serialized())])
+        // The repair of a full store needs the turn, so its one bounded key may use the reserve for deletions.
+        txn.isPartOfDeletion = true
+        return try await replica.propose(txn).succeeded
     }
 
     /// The name as the cluster spells it. A mistyped master must not pass for a machine that can be spared.

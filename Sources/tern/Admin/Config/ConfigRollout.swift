@@ -115,9 +115,15 @@ package struct ConfigRollout {
                 printError("\(error)")
                 throw await goBack(trials.touched, to: stored, rollout)
             }
-            try await store.update { current in
-                try await rollout.confirm()
-                current.applyChange(from: stored, to: wanted)
+            // Machines with flags that the store lacks are unfinished work.
+            rollout.leave(unfinished: !trials.touched.isEmpty)
+            do {
+                try await store.update { current in
+                    try await rollout.confirm()
+                    current.applyChange(from: stored, to: wanted)
+                }
+            } catch {
+                throw CommandFailure("the new flags are in force, but not stored: \(error)\nRepeat the command")
             }
             return trials
         }

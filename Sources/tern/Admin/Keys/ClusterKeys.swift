@@ -126,7 +126,8 @@ package struct ClusterKeys {
         }
         if key == .cluster { try renewKubeconfigs() }
 
-        printLine("The \(key.rawValue) key is replaced.")
+        let outcome = plan.wanted.stage == .signing ? "is replaced" : "is the only one that is trusted"
+        printLine("The \(key.rawValue) key \(outcome).")
         printLine("Every backup so far would bring the old key back. Make a new one now, on a master:")
         printLine("  tern backup \(target.backupDirectory)")
         printLine("If backups go offsite, also run 'tern offsite run'.")

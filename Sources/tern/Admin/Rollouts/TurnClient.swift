@@ -89,7 +89,7 @@ extension ClusterConnection {
 
 extension ClusterMachines {
     /// Runs `body` with the cluster's turn, also if the terminal goes away. It takes over from an ended command of the
-    /// same purpose, and from any work that `replaces` names.
+    /// same purpose and key, and from any work that `replaces` names.
     func holdTurn<Value>(
         _ purpose: Turn.Purpose, reason: String, record: [String: String] = [:],
         replacing replaces: (Turn) -> Bool = { _ in false },
@@ -102,7 +102,8 @@ extension ClusterMachines {
         let rollout = Rollout(turn, counter: try await TurnClient(self)) { printLine($0) }
         return try await rollout.hold(
             takingOver: { stored, isOverdue in
-                replaces(stored) || (stored.purpose == purpose && (isOverdue || stored.hasEndedHere))
+                let isSameWork = stored.purpose == purpose && stored.record["key"] == record["key"]
+                return replaces(stored) || (isSameWork && (isOverdue || stored.hasEndedHere))
             }, body)
     }
 }

@@ -64,7 +64,7 @@ package struct TurnSteps {
             try await connection.turn("POST", Turn.path, request)
         }
         let text =
-            "\(machine) has the turn.\(Self.note(answer["pauses"] == true)) When the work is done: tern turn release"
+            "\(machine) has the turn.\(Self.note(answer["pauses"] == true)) When the work is done: tern turn release \(machine)"
         return CommandReport(text, answer)
     }
 
@@ -73,10 +73,20 @@ package struct TurnSteps {
     }
 
     /// Announced work keeps the turn until its machine is back, for up to `waitSeconds`. A command that still runs stops
-    /// before its next step.
-    package func release(waitSeconds: Int, consent: Consent) async throws {
+    /// before its next step. With a `name`, only the announced work on that machine or with that ID ends. Without one,
+    /// the turn may be anybody's, so that needs consent.
+    package func release(_ name: String?, waitSeconds: Int, consent: Consent) async throws {
         guard let (turn, isAbandoned) = try await current() else { return printLine("The turn is free.") }
-        if turn.purpose == .work, let machine = turn.machine, waitSeconds > 0, consent != .dryRun {
+        if let name, turn.purpose != .work || ![turn.machine?.lowercased(), turn.id].contains(name.lowercased()) {
+            return printLine("No work on \(name) is announced. The turn stays with \(turn.summary).")
+        }
+        if name == nil || consent == .dryRun {
+            let effect =
+                turn.purpose == .work
+                ? "" : isAbandoned ? " Its work stays unfinished." : " Its command stops before its next step."
+            try consent.obtain("This ends the turn of \(turn.summary).\(effect)")
+        }
+        if turn.purpose == .work, let machine = turn.machine, waitSeconds > 0 {
             let hasReturned = try await Wait(seconds: waitSeconds, every: .seconds(1)).showing("\(machine) is back")
                 .until {
                     try await isBack(machine, ReadyWorkloads(text: turn.record[ReadyWorkloads.key]))
@@ -86,12 +96,6 @@ package struct TurnSteps {
                     "\(machine) or a workload of it is not back, so it keeps the turn. 'tern doctor' says why; --timeout 0 releases it anyway"
                 )
             }
-        }
-        if turn.purpose != .work || consent == .dryRun {
-            let effect =
-                turn.purpose == .work
-                ? "" : isAbandoned ? " Its work stays unfinished." : " Its command stops before its next step."
-            try consent.obtain("This ends the turn of \(turn.summary).\(effect)")
         }
         if turn.purpose == .reboot { try await RebootRecord(turn.record).undoCordon(connection.client) }
         _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")

@@ -1,6 +1,7 @@
 // Lists and changes the members of a store. A change whose result holds already succeeds.
 import API
 import APIClient
+import Health
 import Identity
 import KVEtcd
 import Machine
@@ -98,7 +99,17 @@ package enum StoreMembers {
         }
         try consent.obtain(
             "The member \(titles([member])) leaves the store for good, and cannot come back with its data.")
+        if !member.isLearner { try await requireNoOtherWork(than: member.name, store) }
         try await store.removeMember(id)
+    }
+
+    /// Another master's turn was granted with this member's vote in mind. The store of `tern kv` has no turn.
+    private static func requireNoOtherWork(than name: String, _ store: StoreClient) async throws {
+        let (tree, cluster) = try await store.read(Turn.path)
+        guard let turn = tree.flatMap({ Turn(stored: $0, cluster: cluster) }), turn.stopsMaster,
+            turn.machine?.lowercased() != name.lowercased()
+        else { return }
+        throw TurnRequest.Refusal.held(turn, isOverdue: turn.isOverdue(at: Timestamp.nowSeconds()))
     }
 
     package static func promote(_ id: UInt64, _ store: StoreClient) async throws {

@@ -59,6 +59,8 @@ struct TurnCommand: ParsableCommand {
     struct Release: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "End announced work once its machine is back, or give up the work of a command.")
+        @Argument(help: "The machine or ID of your announced work. Without it, the command asks, and ends any work.")
+        var name: String?
         @Option(help: "How long to wait for the machine of announced work; 0 releases the turn without it.")
         var timeout: TimeLength = TimeLength(seconds: 600)
         @OptionGroup var consent: ConsentOptions
@@ -66,7 +68,7 @@ struct TurnCommand: ParsableCommand {
 
         func run() async throws {
             try await TurnSteps(try cluster.target(changes: true)).release(
-                waitSeconds: timeout.seconds, consent: consent.value)
+                name, waitSeconds: timeout.seconds, consent: consent.value)
         }
     }
 
