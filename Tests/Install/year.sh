@@ -1,5 +1,7 @@
-# `make test-install WHAT=year`: installs the package's dependencies once, and hands over to the program in year/.
+# `make test-install WHAT=year` or `WHAT=routine`: installs the package's dependencies once, and hands over to the program
+# in the folder of that name.
 # shellcheck shell=sh disable=SC2154 # run.sh sources this while it has the lock of the bare system
+[ "$script" != routine ] || sh scripts/packages.sh routine
 prepared=$base-year
 if [ ! -d "$prepared" ]; then
   echo "installing what the package needs: once"
@@ -11,5 +13,8 @@ if [ ! -d "$prepared" ]; then
   mv "$prepared.part" "$prepared"
 fi
 exec 9>&-
+# shellcheck disable=SC2086 # PHASES is a list of words
+[ "$script" != routine ] \
+  || exec python3 -B Tests/Install/routine --package "$package" ${RUNS:+--runs "$RUNS"} ${PHASES:+--phases $PHASES}
 exec python3 -B Tests/Install/year --package "$package" ${NEWER:+--newer "$NEWER"} ${SEED:+--seed "$SEED"} \
   ${STEPS:+--steps "$STEPS"} ${REPLAY:+--replay "$REPLAY"} ${SHRINK:+--shrink "$SHRINK"}

@@ -1,0 +1,66 @@
+"""`make test-install WHAT=routine`: installed machines carry the standing workload through routine work."""
+
+import argparse
+import fcntl
+import time
+from pathlib import Path
+
+import machines
+from Harness.program import exit_on_signal, exit_with, ignore_signals
+from work import PHASES, Cluster
+
+
+def save_journals(cluster: Cluster) -> None:
+    for machine in cluster.machines:
+        if machine.pid:
+            journal = machine.run("journalctl --merge --utc -o short-precise").output
+            (cluster.folder / f"{machine.name}.log").write_text(journal)
+
+
+def run_once(cluster: Cluster, phases: list[str]) -> bool:
+    for name in phases:
+        began = time.monotonic()
+        cluster.workload.begin(name)
+        PHASES[name](cluster)
+        print(f"  {name} took {time.monotonic() - began:.0f} s", flush=True)
+    verdict = cluster.workload.verdict()
+    print(verdict, f"run {cluster.round}: the law {'holds' if verdict.holds else 'is BROKEN'}", sep="\n", flush=True)
+    return verdict.holds
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--package", type=Path, required=True)
+    parser.add_argument("--runs", type=int, default=1, help="how often the one cluster goes through all phases")
+    parser.add_argument("--phases", nargs="+", choices=PHASES, default=list(PHASES))
+    options = parser.parse_args()
+    if options.runs < 1:
+        parser.error("there must be at least one run")
+    exit_on_signal(1)
+    folder = machines.WORK / "routine" / time.strftime("%F-%H%M%S")
+    folder.mkdir(parents=True)
+    passed = 0
+    # The year uses the same machines, and therefore the same lock.
+    with open(machines.WORK / "year.lock", "w") as lock, open(folder / "commands.log", "w") as log:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            parser.error(f"another test runs in {machines.WORK}: give this one INSTANCE=NAME")
+        print(f"logs: {folder}", flush=True)
+        cluster = Cluster(folder, log)
+        try:
+            machines.tear_down()
+            machines.set_up()
+            cluster.found(options.package)
+            for cluster.round in range(1, options.runs + 1):
+                passed += run_once(cluster, options.phases)
+        finally:
+            ignore_signals()
+            cluster.workload.end()
+            save_journals(cluster)
+            machines.tear_down()
+    print(f"the law held in {passed} of {options.runs} runs")
+    return 0 if passed == options.runs else 1
+
+
+exit_with(main, "make test-install: ")
