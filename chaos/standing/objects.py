@@ -24,7 +24,7 @@ def path(item: Object) -> str:
     return f"{group}{'' if is_global else f'/namespaces/{NAMESPACE}'}/{item['kind'].lower()}s"
 
 
-def pods(role: str, *arguments: str, cpu: str = "50m", pod: Object | None = None, **container: object) -> Object:
+def pods(role: str, *arguments: str, cpu: str = "200m", pod: Object | None = None, **container: object) -> Object:
     """The selector and the template of a role. Its replicas prefer different nodes."""
     selector = {"matchLabels": {"app": role}}
     apart = {"weight": 100, "podAffinityTerm": {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}}

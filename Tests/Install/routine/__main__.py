@@ -18,7 +18,10 @@ def save_journals(cluster: Cluster) -> None:
 
 
 def run_once(cluster: Cluster, phases: list[str]) -> bool:
-    for name in phases:
+    # A new key takes minutes, so only the first run replaces both, and the later ones take turns.
+    keys = [name for name in phases if name.endswith("-keys")]
+    left_out = keys[cluster.round % 2] if cluster.round > 1 and len(keys) == 2 else None
+    for name in (each for each in phases if each != left_out):
         began = time.monotonic()
         cluster.workload.begin(name)
         PHASES[name](cluster)

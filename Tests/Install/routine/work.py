@@ -140,15 +140,24 @@ def set_workers(cluster: Cluster) -> None:
     require_restarts(cluster, f"tern config set workers -- --max-pods {60 + cluster.round % 2}", "worker")
 
 
-def replace_key(cluster: Cluster, key: str) -> None:
-    require_restarts(cluster, f"tern keys replace {key}", "master")
+def replace_key(cluster: Cluster, key: str, name: str) -> None:
+    """`name` is that of the key's file."""
+
+    def private_keys() -> set[bytes]:
+        folders = [machine.root / "var/lib/tern/pki" for machine in cluster.machines]
+        return {hashlib.sha256(file.read_bytes()).digest() for folder in folders for file in folder.glob(name)}
+
+    before = private_keys()
+    cluster.run(cluster.desk, f"tern keys replace {key}")
     if key == "cluster":
         cluster.fetch_kubeconfig()
         for machine in cluster.workers:
             cluster.run(machine, "tern kubeconfig >/etc/tern/kubeconfig")
     consent = " --yes" if cluster.has("tern keys finish", "--yes") else ""
-    require_restarts(cluster, f"tern keys finish {key}{consent}", "master")
+    cluster.run(cluster.desk, f"tern keys finish {key}{consent}")
     cluster.fetch_kubeconfig()
+    if not before or before & private_keys():
+        raise Failure(f"a master has not replaced its {name}")
 
 
 def reboot(cluster: Cluster) -> None:
@@ -175,7 +184,7 @@ PHASES: dict[str, Callable[[Cluster], None]] = {
     "upgrade": upgrade,
     "masters-flags": set_masters,
     "workers-flags": set_workers,
-    "account-keys": lambda cluster: replace_key(cluster, "service-accounts"),
-    "cluster-keys": lambda cluster: replace_key(cluster, "cluster"),
+    "account-keys": lambda cluster: replace_key(cluster, "service-accounts", "sa.key"),
+    "cluster-keys": lambda cluster: replace_key(cluster, "cluster", "ca.key"),
     "reboot": reboot,
 }
