@@ -13,7 +13,6 @@ from Harness.commands import Commands, attempt
 
 NAME: str = "example.com/standing:1"
 PYTHON: str = os.path.realpath(sys.executable)
-COMMAND: list[str] = [PYTHON, "-S", "-m", "standing.pods"]
 HERE: Path = Path(__file__).resolve().parent
 # Python loads runpy and the codec for host names only when it needs them, and finds its library by os.py.
 LISTING: str = """
@@ -43,7 +42,7 @@ def write(path: Path) -> None:
     config = {
         "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine],
         "os": "linux",
-        "config": {"Entrypoint": COMMAND, "WorkingDir": "/"},
+        "config": {"Entrypoint": [PYTHON, "-S", "-m", "standing.pods"], "WorkingDir": "/"},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(content).hexdigest()}"]},
     }
     manifest = [{"Config": "config.json", "RepoTags": [NAME], "Layers": ["layer.tar"]}]

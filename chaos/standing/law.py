@@ -10,17 +10,14 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cache
 
+from . import stream
+
 REQUEST_SECONDS_MAX: float = 10
-STREAM_BLOCKS: int = 15
-
-
-def stream_block(number: int) -> bytes:
-    return hashlib.shake_128(str(number).encode()).digest(8192)
 
 
 @cache
 def stream_checksum() -> str:
-    return hashlib.sha256(b"".join(map(stream_block, range(STREAM_BLOCKS)))).hexdigest()
+    return hashlib.sha256(b"".join(map(stream.block, range(stream.BLOCKS)))).hexdigest()
 
 
 class Outcome(Enum):

@@ -116,7 +116,7 @@ class Streams:
         if not running:
             return Stream(self.part, time.time(), time.time() - began, 1, 0, "", "no pod of the application runs")
         pod = random.choice(running)
-        words = [*self.words, "exec", pod["metadata"]["name"], "--", *image.COMMAND, "stream"]
+        words = [*self.words, "exec", pod["metadata"]["name"], "--", image.PYTHON, "-S", "-m", "standing.stream"]
         self.process = process = subprocess.Popen(
             words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=self.environment)
         try:

@@ -12,9 +12,8 @@ from typing import Any
 
 from .client import Refused, fetch, observe
 from .election import Operator
-from .law import STREAM_BLOCKS, stream_block
 from .reports import Reporter
-from .server import Route, Server
+from .server import Server, serve_page
 
 PORT: int = 8080
 GROUP: str = "standing.example.com"
@@ -23,13 +22,13 @@ BUSY_CPU_SECONDS: float = 2
 PROBE_PAUSE_SECONDS: float = 0.5
 
 
-def serve(route: Route, tls: ssl.SSLContext | None = None) -> int:
-    ending, signalled = os.pipe()
+def ending_descriptor() -> int:
+    """It becomes readable on SIGTERM."""
+    readable, signalled = os.pipe()
     os.set_blocking(signalled, False)
     signal.set_wakeup_fd(signalled)
     signal.signal(signal.SIGTERM, lambda *_: None)
-    Server("", PORT, route, tls).run(ending)
-    return 0
+    return readable
 
 
 def ending() -> threading.Event:
@@ -39,7 +38,8 @@ def ending() -> threading.Event:
 
 
 def web() -> int:
-    return serve(lambda *_: socket.gethostname())
+    serve_page(socket.create_server(("", PORT)), ending_descriptor())
+    return 0
 
 
 def extension() -> int:
@@ -59,7 +59,8 @@ def extension() -> int:
 
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain("/keys/tls.crt", "/keys/tls.key")
-    return serve(route, tls)
+    Server("", PORT, route, tls).run(ending_descriptor())
+    return 0
 
 
 def idle() -> int:
@@ -100,15 +101,7 @@ def prober(collector: str, port: str, cluster_ip: str) -> int:
     return 0
 
 
-def stream() -> int:
-    for number in range(STREAM_BLOCKS):
-        time.sleep(1)
-        sys.stdout.buffer.write(stream_block(number))
-        sys.stdout.buffer.flush()
-    return 0
-
-
-ROLES: list[Callable[..., int]] = [web, extension, idle, operator, prober, stream]
+ROLES: list[Callable[..., int]] = [web, extension, idle, operator, prober]
 
 if __name__ == "__main__":
     sys.exit({role.__name__: role for role in ROLES}[sys.argv[1]](*sys.argv[2:]))

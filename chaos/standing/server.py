@@ -1,4 +1,4 @@
-"""The HTTP server of the application, the webhook and the aggregated API. It ends as Go's `Server.Shutdown` does."""
+"""The workload's HTTP servers. They end as Go's `Server.Shutdown` does: they stop listening, and then answer."""
 
 import json
 import select
@@ -16,6 +16,32 @@ from .law import REQUEST_SECONDS_MAX
 
 # A route gets the path and the body, and returns the answer, or None for 404.
 Route = Callable[[str, Any], object]
+PAGE: bytes = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\nConnection: close\r\n\r\nok\n"
+
+
+def serve_page(listener: socket.socket, ending: int) -> None:
+    """Serves one page until `ending` is readable. It starts no threads, which are slow in a pod with little CPU."""
+    listener.setblocking(False)
+    requests: dict[socket.socket, bytes] = {}
+    deadline: float | None = None
+    while not deadline or (requests and time.monotonic() < deadline):
+        watched: list[Any] = [*requests] if deadline else [*requests, listener, ending]
+        readable = select.select(watched, [], [], 1)[0]
+        with suppress(BlockingIOError):
+            while not deadline:
+                requests[listener.accept()[0]] = b""
+        if ending in readable:
+            listener.close()
+            deadline = time.monotonic() + REQUEST_SECONDS_MAX
+        for connection in [each for each in readable if each in requests]:
+            with suppress(OSError):
+                requests[connection] += (part := connection.recv(4096))
+                if requests[connection].endswith(b"\r\n\r\n"):
+                    connection.sendall(PAGE)
+                elif part:
+                    continue
+            del requests[connection]
+            connection.close()
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -46,6 +72,8 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Server(TCPServer):
+    """Answers with JSON, and keeps connections open."""
+
     allow_reuse_address = True
     request_queue_size = 128
 

@@ -2,14 +2,15 @@
 
 import unittest
 
-from .law import STREAM_BLOCKS, Observation, Phase, Renewal, Request, Size, Stream, check, stream_checksum
+from .law import Observation, Phase, Renewal, Request, Size, Stream, check, stream_checksum
+from .stream import BLOCKS
 
 PHASES: list[Phase] = [Phase("upgrade", 100), Phase("reboot", 200), Phase("after the work", 300)]
 GOOD: list[Observation] = [
     Request("webhook", 301, 0.1),
     Renewal("lease", 301, 0.1),
     Size("autoscaler", 301, 0.1, replicas=1, new_generations=0, has_metrics=True),
-    Stream("exec", 301, 15, 0, 8192 * STREAM_BLOCKS, stream_checksum()),
+    Stream("exec", 301, 15, 0, 8192 * BLOCKS, stream_checksum()),
 ]
 PARTS: list[str] = [each.part for each in GOOD]
 
@@ -52,7 +53,7 @@ class LawTests(unittest.TestCase):
         self.assertEqual(failures(Stream("exec", 150, 3, 1, 8192, "other")), [])
 
     def test_a_stream_that_is_whole_but_altered_or_that_hangs_breaks_the_law(self) -> None:
-        self.assert_breaks(Stream("exec", 150, 15, 0, 8192 * STREAM_BLOCKS, "other"), "wrong checksum")
+        self.assert_breaks(Stream("exec", 150, 15, 0, 8192 * BLOCKS, "other"), "wrong checksum")
         self.assert_breaks(Stream("exec", 250, 120, None, 8192, "other"), "hangs")
 
     def test_a_part_without_observations_has_tested_nothing(self) -> None:
