@@ -43,16 +43,21 @@ class Kubeconfig:
 
 
 class NodePorts:
-    """A balancer that takes the nodes in turn, and passes over one that fails its health check unless all do."""
+    """A balancer that takes the nodes in turn, and passes over one that fails its health check.
+
+    If all fail it, the balancer stays with the node that passed it last.
+    """
 
     def __init__(self, addresses: list[str], port: int) -> None:
         self.addresses, self.port, self.turns = addresses, port, itertools.count()
+        self.last: str = addresses[0]
 
     def __call__(self) -> Observation:
         first = next(self.turns) % len(self.addresses)
         order = self.addresses[first:] + self.addresses[:first]
-        address = next(filter(self._is_healthy, order), order[0])
-        return observe("node port", lambda: fetch(address, self.port), address)
+        healthy = next(filter(self._is_healthy, order), None)
+        address = self.last = healthy or self.last
+        return observe("node port", lambda: fetch(address, self.port), healthy or f"{address}, with no healthy node")
 
     @staticmethod
     def _is_healthy(address: str) -> bool:

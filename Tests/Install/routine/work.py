@@ -55,9 +55,9 @@ class Cluster:
         options = (f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.folder}/cache")
         run("ip", "netns", "exec", TAG, "kubectl", *options, *words.split(), seconds=COMMAND_SECONDS_MAX)
 
-    def has(self, command: str, word: str) -> bool:
-        """Whether the help of a command has the word. Earlier releases lack some commands and options."""
-        return bool(re.search(rf"^ +(-\w, )?{word} ", self.desk.run(f"{command} --help").output, re.MULTILINE))
+    def has(self, command: str, option: str) -> bool:
+        """Whether the help of a command names the option. Earlier releases lack some commands and options."""
+        return option in self.desk.run(f"{command} --help").output
 
     def found(self, package: Path) -> None:
         def provide(machine: Machine) -> None:
@@ -161,7 +161,7 @@ def replace_key(cluster: Cluster, key: str, name: str) -> None:
 
 
 def reboot(cluster: Cluster) -> None:
-    if cluster.has("tern", "reboot"):
+    if cluster.has("tern reboot", "--all"):
         cluster.start_again(cluster.machines, lambda: cluster.run(cluster.desk, "tern reboot --all --yes"))
         PATIENCE.retry(lambda: cluster.run(cluster.desk, "tern turn | grep 'is free'"))
         return
