@@ -86,20 +86,21 @@ class Cluster:
     def start_again(self, machines: list[Machine], order: Callable[[], object]) -> None:
         """Gives the order, and starts each machine again that reboots, because systemd-nspawn ends then."""
         waiting, deadline = list(machines), time.monotonic() + COMMAND_SECONDS_MAX
-        with ThreadPoolExecutor() as pool:
-            ordered = pool.submit(order)
-            while waiting:
-                # The command may die with the last machine, which is its own.
-                if time.monotonic() > deadline or (ordered.done() and len(waiting) > 1):
-                    ordered.result()
-                    raise Failure(f"these have not rebooted: {' '.join(machine.name for machine in waiting)}")
-                for machine in [each for each in waiting if not Path("/proc", each.pid).exists()]:
-                    self.note(f"# {machine.name} is off")
-                    machine.power_off()
-                    machine.boot()
-                    self.note(f"# {machine.name} has booted")
-                    waiting.remove(machine)
-                time.sleep(0.2)
+        pool = ThreadPoolExecutor()
+        ordered = pool.submit(order)
+        pool.shutdown(wait=False)  # An interrupted test must not wait for a command that waits for a machine.
+        while waiting:
+            # The command may die with the last machine, which is its own.
+            if time.monotonic() > deadline or (ordered.done() and len(waiting) > 1):
+                ordered.result()
+                raise Failure(f"these have not rebooted: {' '.join(machine.name for machine in waiting)}")
+            for machine in [each for each in waiting if not Path("/proc", each.pid).exists()]:
+                self.note(f"# {machine.name} is off")
+                machine.power_off()
+                machine.boot()
+                self.note(f"# {machine.name} has booted")
+                waiting.remove(machine)
+            time.sleep(0.2)
 
 
 def upgrade(cluster: Cluster) -> None:
