@@ -9,8 +9,9 @@ struct MachinePortsTests {
 
     @Test func `a service needs the ports that its settings name`() {
         #expect(master.ports == ["7443/tcp", "2379/tcp", "2380/tcp"])
-        #expect(MachinePorts(of: ServiceFlags(.worker, flags: [])).ports == ["10250/tcp", "8472/udp"])
-        #expect(MachinePorts(of: ServiceFlags(.worker, flags: ["--overlay", "host-gw"])).ports == ["10250/tcp"])
+        #expect(MachinePorts(of: ServiceFlags(.worker, flags: [])).ports == ["10250/tcp", "6454/tcp", "8472/udp"])
+        #expect(
+            MachinePorts(of: ServiceFlags(.worker, flags: ["--overlay", "host-gw"])).ports == ["10250/tcp", "6454/tcp"])
     }
 
     @Test func `ports that a rule names are left out of the command`() {

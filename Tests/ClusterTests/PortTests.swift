@@ -60,9 +60,10 @@ extension ClusterTests {
         #expect(try ports(cluster, "m1") == ["tcp 10257", "tcp 10259", "tcp 2379", "tcp 2380", "tcp 6443"])
         // The API and the DNS server under their service addresses, for the worker's own pods.
         let local = ["tcp 6444", "tcp 6453", "udp 6453"]
-        #expect(try ports(cluster, "w1") == ["tcp 10250", "tcp 10256"] + local + ["udp 8472"])
+        #expect(try ports(cluster, "w1") == (["tcp 10250", "tcp 10256", "tcp 6454", "udp 8472"] + local).sorted())
         for place in [
-            "10.89.0.11:6443", "10.89.0.11:2379", "10.89.0.11:2380", "10.89.0.11:10259", "10.89.0.21:10250"
+            "10.89.0.11:6443", "10.89.0.11:2379", "10.89.0.11:2380", "10.89.0.11:10259", "10.89.0.21:10250",
+            "10.89.0.21:6454"
         ] {
             func greet(_ words: String...) throws -> String { try ask(cluster, ["https://\(place)/"] + words) }
             let old = "DEFAULT@SECLEVEL=0"

@@ -23,7 +23,8 @@ struct LeavingReplicaTests {
         return plan.changes(pods.map { PodView($0) }).compactMap { change in
             switch change {
             case .patch(.pods, _, _, _, let patch): patch["status", "conditions"]?[0]?["status"]?.string ?? "lapsed"
-            default: [change].summaries.first { $0.contains(" pods") }.map { String($0.prefix { $0 != " " }) }
+            case .delete(.pods, _, _): "delete"
+            default: change.summary.contains(" pods") ? "create" : nil
             }
         }
     }

@@ -14,7 +14,9 @@ final class SilentListener: Sendable {
         let address = try SocketAddress(ipAddress: host, port: listener.localAddress?.port ?? 0)
         let isIPv4 = address.protocol == .inet
         try listener.syncOptions?.setOption(.socket(.init(SOL_SOCKET), .init(SO_REUSEPORT)), value: 1)
-        socket = Glibc.socket(isIPv4 ? AF_INET : AF_INET6, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        // The name of the type of streams needs CLinux, which this module does not use.
+        let stream: Int32 = 1
+        socket = Glibc.socket(isIPv4 ? AF_INET : AF_INET6, stream | O_CLOEXEC, 0)
         let (ip, ip6) = (Int32(IPPROTO_IP), Int32(IPPROTO_IPV6))
         let options: [(level: Int32, name: Int32, value: Int32)] = [
             (SOL_SOCKET, SO_REUSEADDR, 1), (SOL_SOCKET, SO_REUSEPORT, 1), (ip, IP_FREEBIND, 1),

@@ -43,3 +43,4 @@ extension GuardCommand: ServingCommand {}
 extension CanaryCommand: ServingCommand {}
 extension EnvtestCommand: ServingCommand {}
 extension GatewayCommand: ServingCommand {}
+extension NodeProxyCommand: ServingCommand {}
