@@ -82,8 +82,9 @@ package struct Turn: Hashable, Sendable {
     package var remedy: String {
         switch purpose {
         case .work: "when \(machine ?? "the machine") is back: tern turn release \(machine ?? "--yes")"
-        case .flags: "to undo the change: tern turn resume"
-        case .upgrade, .keys, .reboot: "to finish it: tern turn resume"
+        case .flags: "to undo the change: tern turn resume; to give it up, as for an upgrade: tern turn release"
+        case .upgrade: "to finish it: tern turn resume"
+        case .keys, .reboot: "to finish it: tern turn resume; to give it up, as for an upgrade: tern turn release"
         case .powerOff: "when all machines are on: tern turn resume; to go on without one: tern turn release"
         case .removal: "repeat '\(reason)', or give it up: tern turn release"
         case .drill: "tern turn release"

@@ -41,6 +41,11 @@ package struct TurnDesk: Sendable {
     /// `own` gives this master's answer to `/tern/status`.
     package func answer(_ request: HTTPRequest, own: @Sendable () -> JSON) async -> (code: Int, body: JSON) {
         do {
+            // A parameter that is ignored could make a request do more than its sender wants.
+            let known = ["GET": "machine", "DELETE": "id"][request.method]
+            if let other = request.query.first(where: { $0.name != known && $0.name != "timeout" }) {
+                throw Status.badRequest("\(request.method) takes no parameter '\(other.name.prefix(100))'")
+            }
             switch request.method {
             case "GET": return try await tell(mayGo: request.query("machine"), own)
             case "POST":
@@ -92,11 +97,12 @@ package struct TurnDesk: Sendable {
         throw Status.serviceUnavailable("other requests keep changing the turn")
     }
 
-    /// With an `id`, only that holding ends.
+    /// Only the holding with this `id` ends.
     private func release(_ id: String?) async throws -> Answer {
+        guard let id else { throw Status.badRequest("the request needs the id of the turn that it ends") }
         for _ in 0..<Self.attemptsMax {
             let (stored, revision) = Self.stored(in: replica)
-            guard let stored, id == nil || stored.id == id else { return (200, ["released": .null]) }
+            guard let stored, stored.id == id else { return (200, ["released": .null]) }
             if try await write([:], after: revision) { return (200, ["released": stored.tree]) }
         }
         throw Status.serviceUnavailable("other requests keep changing the turn")
