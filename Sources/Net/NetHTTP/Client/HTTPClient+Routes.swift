@@ -5,7 +5,7 @@ import Synchronization
 
 /// The routes that have recently given no connection.
 final class RouteFailures: Sendable {
-    private static let memory: TimeAmount = .seconds(30)
+    private static let memory: TimeAmount = .seconds(5)
     private static let countMax: Int = 1024
 
     private let times: Mutex<[HTTPEndpoint: NIODeadline]> = Mutex([:])

@@ -69,6 +69,10 @@ package final class ShutdownManager: Sendable {
             case .shutdown:
                 recordEvent("Shutdown manager detected shutdown event")
                 let keepsPods = Self.isClusterOff
+                // A pod that is not known to run would be held back as a new one.
+                if await !loop.awaitPods() {
+                    logger.warning("the node's pods are not all known, so some may end abruptly")
+                }
                 if !keepsPods { loop.update(isShuttingDown: true) }
                 await terminatePods(keepsPods: keepsPods)
                 // Release the lock, so that the shutdown proceeds.
@@ -96,7 +100,15 @@ package final class ShutdownManager: Sendable {
 
     /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
     private func terminatePods(keepsPods: Bool) async {
-        if await !loop.awaitPods() { logger.warning("the node's pods are not all known, so some may end abruptly") }
+        // The node is NotReady from now on, so replicas of later groups would be evicted before their turn.
+        let later = await loop.query { [plan] pods in
+            pods.started.compactMap { pods.life($0) }.filter {
+                plan.group(of: $0.spec.priority) > 0 && Replacement.applies(to: $0.apiPod) && Self.isListedAsReady($0)
+            }.map(\.apiPod)
+        }
+        for pod in keepsPods ? [] : later ?? [] {
+            Task { await askForReplacement(of: pod, by: Clock.steady() &+ .seconds(plan.seconds)) }
+        }
         for (i, group) in plan.groups.enumerated() {
             let plan = plan
             let pods = await loop.query { pods in
