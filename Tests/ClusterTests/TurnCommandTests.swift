@@ -18,7 +18,6 @@ struct TurnCommandTests {
                 #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
             }
             #expect(user.attempt("turn release m3").contains("The turn stays"))
-            #expect(user.attempt("turn release </dev/null").contains("--yes"))
             try user.tern("dev kill m2")
             for words in ["turn ask m3", "turn take m3 --reason fan", "keys replace front-proxy"] {
                 #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")

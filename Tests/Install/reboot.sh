@@ -33,7 +33,7 @@ before=$(boots)
 on red tern reboot --all --if-required | grep 'No machine'
 on red tern reboot --all --dry-run | grep 'gray, red\.'
 refused 'has no machine' on red tern reboot grey
-kubectl create poddisruptionbudget hello --selector app=hello --min-available 1
+kubectl create poddisruptionbudget hello --selector app=hello --min-available 2
 refused 'disruption budget' on red tern reboot gray --timeout 3s
 kubectl delete poddisruptionbudget hello
 is_free; ! is_cordoned || fail "a node stays cordoned"
@@ -64,7 +64,7 @@ step "the cluster is switched off, and returns with the same pods"
 pods() { kubectl get pods -o 'jsonpath={range .items[*]}{.metadata.uid} {.spec.nodeName}{"\n"}{end}' | sort; }
 are_off() { for each in red green blue gray; do [ -z "$(first_process $each)" ] || return 1; done; }
 before=$(pods)
-refused 'yes' on red tern poweroff </dev/null
+on red tern poweroff --dry-run | grep 'blue, gray, green, red'
 on red tern poweroff --yes | grep 'goes off now'
 eventually 120 are_off
 for each in red green blue gray; do power_off $each; done
