@@ -1,4 +1,4 @@
-// What the metrics API makes of a kubelet's summary.
+// Tests which pods the metrics API takes from a kubelet's summary.
 import API
 import APIServer
 import Testing

@@ -17,7 +17,7 @@ struct LeavingReplicaTests {
         return replica
     }
 
-    /// What the set does to pods; a change of the condition is named by its new value.
+    /// Returns the set's changes to pods. A change of the condition appears as its new value.
     private func steps(_ pods: [JSON], after seconds: Int64 = 0, mayOverlap: Bool = true) -> [String] {
         let plan = ReplicaPlan(.replicaSet, set, now: epoch + seconds * second) { _ in mayOverlap }
         return plan.changes(pods.map { PodView($0) }).compactMap { change in

@@ -1,4 +1,4 @@
-// What a server finishes before it stops or gives up an address, and how it sends clients away.
+// A server finishes its requests before it stops or gives up an address, and can ask clients to reconnect.
 import NIOCore
 import NIOPosix
 import NetHTTP
