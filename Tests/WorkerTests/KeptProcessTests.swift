@@ -22,13 +22,14 @@ import Testing
         try Files.rename("\(folder)/new", to: "\(folder)/program")
     }
 
-    /// Keeps the program running until it fulfils `isFine`; then the keeper is gone and the program goes on.
-    private func keep(_ folder: String, _ flag: String, _ isFine: @escaping (pid_t) -> Bool) async throws -> pid_t {
+    /// Keeps the program running until it has this flag; then the keeper is gone and the program goes on.
+    private func keep(_ folder: String, _ flag: String) async throws -> pid_t {
         let kept = SupervisedProcess(
             "program", ["\(folder)/program", flag], pidFile: "\(folder)/pid", logger: Logger(label: "test"))
         let keeping = Task { await kept.keepRunning() }
         let process = TrackedProcess(pidFile: "\(folder)/pid")
-        try await eventually("the program runs") { process.pid.map(isFine) == true }
+        // The kernel shows the new program and its arguments a moment after the process has started.
+        try await eventually("the program runs") { process.runs(["\(folder)/program", flag]) }
         keeping.cancel()
         await keeping.value
         return try #require(process.pid)
@@ -37,15 +38,16 @@ import Testing
     @Test(.timeLimit(.minutes(3)))
     func `the next keeper takes over the program, unless it has other flags or is another program`() async throws {
         try await inFolder { folder in
-            let first = try await keep(folder, "1000") { _ in true }
-            #expect(TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1000"]))
-            #expect(try await keep(folder, "1000") { _ in true } == first)
-            let second = try await keep(folder, "1001") { $0 != first }
+            let first = try await keep(folder, "1000")
+            let same = try await keep(folder, "1000")
+            #expect(same == first)
+            let second = try await keep(folder, "1001")
+            #expect(second != first)
             #expect(try Files.text("/proc/\(second)/cmdline").contains("1001"))
             try install(folder)
-            let third = try await keep(folder, "1001") { $0 != second }
+            let third = try await keep(folder, "1001")
+            #expect(third != second)
             #expect(!TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program"]))
-            #expect(TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1001"]))
             kill(third, SIGKILL)
             #expect(Subprocess.wait(for: third) == 128 + SIGKILL)
         }

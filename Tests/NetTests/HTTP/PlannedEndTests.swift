@@ -21,7 +21,10 @@ import Testing
         return (server, try await server.start())
     }
 
-    private func post(_ target: String, _ port: Int, host: String = "127.0.0.1") async throws -> String {
+    private func post(
+        _ target: String, _ port: Int, host: String = "127.0.0.1", by other: HTTPClient? = nil
+    ) async throws -> String {
+        let client = other ?? client
         let endpoint = HTTPEndpoint(host: host, port: port, isSecure: false)
         return String(
             buffer: try await client.send(HTTPClientRequest(method: "POST", endpoint: endpoint, target: target)).body)
@@ -62,12 +65,17 @@ import Testing
 
     @Test func `a client that is shed gets its answer, and reconnects once`() async throws {
         let (server, port) = try await server()
-        let first = try await post("/", port)
+        // A client with more connections may open one while the last call still gives its own back.
+        var configuration = HTTPClientConfiguration()
+        configuration.connectionsPerHostMax = 1
+        let single = HTTPClient(configuration: configuration, group: testGroup)
+        let first = try await post("/", port, by: single)
         server.shed(share: 1)
-        #expect(try await post("/", port) == first)
-        let second = try await post("/", port)
+        #expect(try await post("/", port, by: single) == first)
+        let second = try await post("/", port, by: single)
         #expect(second != first)
-        for _ in 0..<2 { #expect(try await post("/", port) == second) }
+        for _ in 0..<2 { #expect(try await post("/", port, by: single) == second) }
+        await single.shutdown()
         await client.shutdown()
         await server.stop(grace: .zero)
     }
