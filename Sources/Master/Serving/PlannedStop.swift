@@ -23,7 +23,7 @@ package final class PlannedStop: Sendable {
     /// With `--shutdown-send-retry-after`, answers a request that arrives too late, and returns true.
     package func refuses(_ request: HTTPRequest, _ response: HTTPResponseWriter) -> Bool {
         guard isRefusing.load(ordering: .relaxed),
-            !["livez", "healthz", "readyz"].contains(request.path.split(separator: "/").first)
+            !["livez", "healthz", "readyz"].contains(request.path.split(byte: "/").first)
         else { return false }
         let answer = APIServer.answer(to: HTTPServerError(status: 429, message: "this master is shutting down"))
         response.send(status: answer.status, headers: answer.headers + [("connection", "close")], body: answer.body)

@@ -68,7 +68,7 @@ package final class ShutdownManager: Sendable {
             case .watching: break
             case .shutdown:
                 recordEvent("Shutdown manager detected shutdown event")
-                let keepsPods = Self.isClusterOff
+                let keepsPods = isClusterOff
                 // A pod that is not known to run would be held back as a new one.
                 if await !loop.awaitPods() {
                     logger.warning("the node's pods are not all known, so some may end abruptly")
@@ -91,11 +91,14 @@ package final class ShutdownManager: Sendable {
         try await watcher.value
     }
 
-    private static var isClusterOff: Bool {
+    private var isClusterOff: Bool {
         do throws(FileError) {
             let orderedAt = Int64(try Files.text(ShutdownPlan.clusterOffFile)) ?? 0
-            return Clock.steady() &- orderedAt < .seconds(clusterOffSeconds)
-        } catch { return false }
+            return Clock.steady() &- orderedAt < .seconds(Self.clusterOffSeconds)
+        } catch {
+            if !error.isMissing { logger.warning("the pods end as at any shutdown, because of this error: \(error)") }
+            return false
+        }
     }
 
     /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
