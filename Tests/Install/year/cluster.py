@@ -172,7 +172,9 @@ class Cluster:
             join += f" -- {FENCING}"
         elif name in WORKERS:
             join = f"{join.removesuffix(' --worker')} --worker --worker-options '{FENCING}'"
-        self.fumble(self[name], join, 10, self[self.desk] if "--identity-key" in join else None)
+        # On a master without a worker, a command with --worker is no mistake: it adds one.
+        is_wrong = "--identity-key" in join and (self.desk in WORKERS or name not in WORKERS)
+        self.fumble(self[name], join, 10, self[self.desk] if is_wrong else None)
         if name in WORKERS:
             eventually(lambda: self.run(self[name], "tern image load /shared/hello.tar"))
 
