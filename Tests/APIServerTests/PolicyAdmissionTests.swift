@@ -31,24 +31,18 @@ import Testing
         return ["kind": "Pod", "apiVersion": "v1", "metadata": ["name": "x1", "namespace": "oracle"], "spec": spec]
     }
 
-    @Test(arguments: [
-        ("ReplicaSet", "", 10), ("ReplicaSet", "ReadWriteMany", 10), ("ReplicaSet", "ReadWriteOnce", 300),
-        ("Job", "", 300), ("StatefulSet", "", 300), ("", "", 300)
-    ])
-    func `only a replica that can move leaves a lost node quickly`(owner: String, mode: String, seconds: Int) throws {
+    @Test(arguments: ["ReplicaSet", "Job", ""])
+    func `every pod tolerates a lost node for the configured time`(owner: String) throws {
         var configuration = PolicyConfiguration(
             serviceAccountKey: try .make(.es256), network: ServiceNetwork(cidr: "10.0.0.0/24"), staticTokens: [:])
-        (configuration.notReadyTolerationSeconds, configuration.unreachableTolerationSeconds) = (77, nil)
-        var reader = MemoryReader.cluster
-        let claim: JSON = ["metadata": ["name": "c", "namespace": "oracle"], "spec": ["accessModes": [.string(mode)]]]
-        reader.add(.persistentVolumeClaims, claim)
-        var object = pod(mode.isEmpty ? [:] : ["volumes": [["name": "v", "persistentVolumeClaim": ["claimName": "c"]]]])
+        configuration.notReadyTolerationSeconds = 77
+        var object = pod()
         if !owner.isEmpty { object["metadata", "ownerReferences"] = [["kind": .string(owner), "controller": true]] }
         let request = Fixture.request(Fixture.user("admin"), "create", .pods, namespace: "oracle")
         var write = Fixture.write(.create, request, object)
-        try Policy(configuration).admission.admit(&write, reader: reader)
+        try Policy(configuration).admission.admit(&write, reader: MemoryReader.cluster)
         let times = write.object["spec", "tolerations"]?.elements.map { $0["tolerationSeconds"]?.int }
-        #expect(times == [77, Int64(seconds)])
+        #expect(times == [77, 300])
     }
 
     @Test func `a pod gets its account, token, tolerations and priority`() throws {

@@ -12,7 +12,8 @@ import Testing
                 "port 2380 of etcd was open on 10.0.0.1 only; a master opens it on all addresses"
             ])
         #expect(settings.machine == ControlMachine(name: "a", address: "10.0.0.1"))
-        #expect(settings.flags.contains("--no-proxy") && settings.value("controllers") == nil)
+        #expect(
+            settings.flags.contains("--no-proxy") && settings.value("controllers") == "*,-replica-spread-controller")
         #expect(settings.value("default-unreachable-toleration-seconds") == "300")
     }
 
@@ -45,7 +46,7 @@ import Testing
 
     @Test func `a cluster whose network plugin assigns the pods' ranges gets none from Tern`() throws {
         let settings: MasterSettings = try Samples.settings([.controllerManager: ["--allocate-node-cidrs=false"]])
-        #expect(settings.value("controllers") == "*,-node-ipam-controller")
+        #expect(settings.value("controllers") == "*,-node-ipam-controller,-replica-spread-controller")
     }
 
     @Test(arguments: UInt64(1)...100) func `a manifest keeps its other flags when etcd joins a cluster`(

@@ -19,7 +19,7 @@ DEAF_SECONDS = 0.5
 # A busy machine must not cause an election, in which a write may end without an answer.
 TIMING = ["--heartbeat-interval=500", "--election-timeout=5000"]
 OPTIONS = ["--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
-           "--default-unreachable-toleration-seconds=300"]
+           "--default-unreachable-toleration-seconds=300", "--controllers=*,-replica-spread-controller"]
 
 
 class Tern(ControlPlane):

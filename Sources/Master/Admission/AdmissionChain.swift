@@ -13,7 +13,7 @@ package struct AdmissionChain: Sendable {
 
     /// Builds a master's chain. `choice` holds the plugins that the operator has enabled or disabled.
     package init(
-        authorizer: Authorizer, notReadyTolerationSeconds: Int64? = 300, unreachableTolerationSeconds: Int64? = 300,
+        authorizer: Authorizer, notReadyTolerationSeconds: Int64 = 300, unreachableTolerationSeconds: Int64 = 300,
         podSecurity: PodSecurityConfiguration = .init(), podSecurityMetrics: PodSecurityMetrics? = nil,
         choice: PluginChoice = .init(), eventLimits: [EventLimit] = []
     ) {

@@ -206,6 +206,6 @@ package struct MasterSettings: Sendable {
         var names: [String] = (pod["controllers"] ?? "*").split(separator: ",").map(String.init)
         if names.contains("*") { names.removeAll { ["bootstrapsigner", "tokencleaner"].contains($0) } }
         if pod["allocate-node-cidrs"] != "true" { names.append("-node-ipam-controller") }
-        if names != ["*"] { add("controllers", names.joined(separator: ",")) }
+        add("controllers", (names + ["-replica-spread-controller"]).joined(separator: ","))
     }
 }

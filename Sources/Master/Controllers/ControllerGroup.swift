@@ -51,6 +51,9 @@ package final class ControllerGroup: Sendable {
     /// When `hear` last had the node, in milliseconds since 1970.
     package func heardAt(_ node: String) -> Int64? { controllers.health.withLock { $0.heardAt[node] } }
 
+    /// Lets the controllers ask the scheduler where it would put a pod.
+    package func consult(_ choice: @escaping NodeChoice) { controllers.scheduler.withLock { $0 = choice } }
+
     /// Begins to fill the caches.
     package func start() {
         caches.start()

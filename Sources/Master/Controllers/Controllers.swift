@@ -11,7 +11,7 @@ final class Controllers: Sendable {
         FlowSchemaLoop.self, PolicyLoop.self, DeviceLoops.self, PodCertificateLoops.self,
         PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self,
         StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self,
-        BootstrapSignerLoop.self, FenceLoop.self
+        BootstrapSignerLoop.self, FenceLoop.self, SpreadLoop.self, DisownedReplicaLoop.self
     ]
 
     private let areas: [any ControllerArea]
@@ -20,12 +20,13 @@ final class Controllers: Sendable {
     private let garbageLoop: Loop
     private let needsOwnerGraph: Bool
     let health: Locked<NodeHealth>
+    let scheduler: Locked<NodeChoice?>
 
     init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
         self.collector = collector
         needsOwnerGraph = options.settings.choice.needsOwnerGraph
         let setup = ControllerSetup(caches, collector, options)
-        health = setup.health
+        (health, scheduler) = (setup.health, setup.scheduler)
         areas = Self.areas.map { $0.init(setup) }
         // Each loop registers with `setup` when it is created. `garbageLoop` is created after this copy, because it is
         // activated separately.

@@ -301,8 +301,8 @@ package final class MasterNode: Sendable {
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ metrics: MetricsRegistry
     ) -> PolicyConfiguration {
         var policies = configuration.serviceAccounts.policies(identity, domain: configuration.clusterDomain)
-        policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
-        policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds
+        policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds ?? 300
+        policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds ?? 300
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork, nodePorts: configuration.nodePorts)
         policies.hasDynamicAdmission = !configuration.isInSafeMode
         policies.podSecurity = configuration.podSecurity
@@ -482,6 +482,10 @@ package final class MasterNode: Sendable {
         options.nodeLifecycle = configuration.nodeLifecycle
         options.nodeLifecycle.bootMilliseconds = configuration.nodeLifecycle.startupGracePeriodMilliseconds
         options.settings = configuration.controllers
+        options.settings.earlyReplacement = EarlyReplacement(
+            ifNotReady: configuration.notReadyTolerationSeconds == nil,
+            ifUnreachable: configuration.unreachableTolerationSeconds == nil)
+        options.isTurnHeld = { TurnDesk.isHeld(in: replica) }
         return options
     }
 }

@@ -73,7 +73,8 @@ package struct MasterConfiguration: Sendable {
     package var nodeLifecycle = NodeLifecycleOptions()
     package var controllers = ControllerSettings()
     package var scheduler = SchedulerConfiguration()
-    /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints; nil for one by pod.
+    /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints. With nil it is 300, and
+    /// replicas get a replacement before their eviction.
     package var notReadyTolerationSeconds: Int64?
     package var unreachableTolerationSeconds: Int64?
     /// The store's timings in milliseconds; nil for the defaults.

@@ -95,6 +95,22 @@ package final class SchedulerLoop: Sendable {
     /// Returns once the caches are filled, or the loop was stopped.
     package func waitForCaches() async { for cache in caches { await cache.waitForSync() } }
 
+    /// The node that another pod like this one would get without a preemption; nil if there is none.
+    package func choice(forCopyOf pod: JSON) -> String? {
+        var copy: JSON = pod
+        (copy["spec", "nodeName"], copy["status"]) = (.none, .none)
+        (copy["metadata", "name"], copy["metadata", "uid"]) = (.string(pod.name + "+"), .string(pod.uid + "+"))
+        let pending: SchedulingPod = SchedulingPod(copy, options.configuration)
+        guard pending.isPending, pending.deviceClaims.isEmpty else { return nil }
+        return state.withLock { state in
+            let snapshot: Snapshot = state.core.snapshot
+            let cycle: SchedulingCycle = SchedulingCycle(pending, snapshot)
+            guard cycle.problem.isEmpty, case .node(let node) = Decider.findNode(cycle, snapshot, using: &state.random)
+            else { return nil }
+            return node
+        }
+    }
+
     /// Stops everything; the loop cannot be started again.
     package func stop() {
         deactivate()

@@ -71,14 +71,14 @@ package struct MasterCommand: AsyncParsableCommand {
     @OptionGroup(title: "Controller") var controllers: ControllerArguments
     @Option(
         help: """
-            Seconds that pods tolerate a node that is not ready, unless they say otherwise. [default: 10 for replicas \
-            that can move, else 300]
+            Seconds that pods tolerate a node that is not ready, unless they say otherwise. With this flag, no \
+            replica is replaced earlier. [default: 300]
             """)
     var defaultNotReadyTolerationSeconds: Int64?
     @Option(
         help: """
-            Seconds that pods tolerate a node that cannot be reached, unless they say otherwise. [default: 10 for \
-            replicas that can move, else 300]
+            Seconds that pods tolerate a node that cannot be reached, unless they say otherwise. With this flag, no \
+            replica is replaced earlier. [default: 300]
             """)
     var defaultUnreachableTolerationSeconds: Int64?
     @Option(help: "Milliseconds between the leader's heartbeats; the same on every master. [default: 50]")

@@ -69,6 +69,7 @@ final class LoopsCluster: Sendable {
         var scheduling = SchedulerOptions(identity: "m1")
         scheduling.configuration = profiles
         scheduler = SchedulerLoop(client: client, options: scheduling)
+        controllers.consult { [scheduler] in scheduler.choice(forCopyOf: $0) }
         controllers.start()
         scheduler.start()
         activate()

@@ -19,8 +19,14 @@ struct LeavingReplicaTests {
 
     /// Returns the set's changes to pods. A change of the condition appears as its new value.
     private func steps(_ pods: [JSON], after seconds: Int64 = 0, mayOverlap: Bool = true) -> [String] {
-        let plan = ReplicaPlan(.replicaSet, set, now: epoch + seconds * second) { _ in mayOverlap }
-        return plan.changes(pods.map { PodView($0) }).compactMap { change in
+        let now = epoch + seconds * second
+        let deployment: JSON = ["spec": ["strategy": ["type": mayOverlap ? "RollingUpdate" : "Recreate"]]]
+        let rules = ReplacementRules(of: set, deployment: deployment, now: now)
+        let plan = ReplicaPlan(.replicaSet, set, now: now, rules: rules)
+        let changes = plan.changes(pods.map { PodView($0) }).flatMap {
+            if case .inParallel(let list) = $0 { list } else { [$0] }
+        }
+        return changes.compactMap { change in
             switch change {
             case .patch(.pods, _, _, _, let patch): patch["status", "conditions"]?[0]?["status"]?.string ?? "lapsed"
             case .delete(.pods, _, _): "delete"
@@ -48,7 +54,7 @@ struct LeavingReplicaTests {
 
     @Test func `a request that nobody follows up lapses`() {
         let new = pod("new", on: "w2", owner: set)
-        #expect(steps([leaving, new], after: 181) == ["lapsed"])
+        #expect(steps([leaving, new], after: 181) == ["delete", "lapsed"])
     }
 
     @Test(arguments: [("Terminated", true), ("NodeShutdown", true), ("Evicted", false)])

@@ -42,7 +42,10 @@ extension Laws {
         let active = truth.owned(.pods, by: owner).filter(\.isActive)
         switch owner.kind {
         case "ReplicaSet", "Job":
-            demand(active.count, atMost: allowed(for: owner), "pods")
+            // A replica that is marked as leaving has its replacement beside it, unless the application forbids that.
+            let mayOverlap = [App.web, .heavy, .plain].contains { $0.name == new.app }
+            let counted = active.count { !mayOverlap || Replacement(of: $0) == nil }
+            demand(counted, atMost: allowed(for: owner), "pods")
             guard let index = new.annotations[Self.indexKey] else { return }
             demand(active.count { $0.annotations[Self.indexKey] == index }, atMost: 1, "pods of index \(index)")
         case "DaemonSet":

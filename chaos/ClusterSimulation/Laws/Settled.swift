@@ -82,6 +82,7 @@ struct Settled {
         if pod.isFinished {
             return pod.finalizers.isEmpty ? nil : "has ended and keeps the finalizers \(pod.finalizers)"
         }
+        if Replacement(of: pod) != nil { return "is still marked as leaving its node" }
         if isBlocked(pod) { return nil }
         guard let worker = workers.first(where: { $0.name == pod.nodeName }) else {
             return "has no node, although it fits"
@@ -115,6 +116,17 @@ struct Settled {
         return differs("pods", own.count, deployment.number("spec", "replicas"))
             ?? differs("pods with an old image", own.count { $0.imageName != image }, 0)
             ?? differs("available pods in its status", deployment.number("status", "availableReplicas"), own.count)
+            ?? crowding(of: deployment, own)
+    }
+
+    /// The pods of `web` fit every node without a taint, so only its budget may keep them on one.
+    private func crowding(of deployment: JSON, _ own: [JSON]) -> String? {
+        guard deployment.name == App.web.name, own.count > 1, Set(own.map(\.nodeName)).count == 1,
+            own.allSatisfy(\.isReady), deployment["spec", "paused"] != true,
+            truth.get(.podDisruptionBudgets, deployment.name)?["status", "disruptionsAllowed"] != 0,
+            let other = workers.first(where: { $0.name != own[0].nodeName && !$0.isTainted })
+        else { return nil }
+        return "has all its pods on \(own[0].nodeName), although \(other.name) has room"
     }
 
     private func gap(ofService service: JSON) -> String? {

@@ -13,6 +13,9 @@ import Raft
 import Scheduler
 
 final class MasterProcess: @unchecked Sendable {
+    /// This is far less than the shipped time, so that faults of ordinary length also lead to evictions.
+    private static let tolerationSeconds: Int64 = 10
+
     let machine: Machine
     let store: StoreMember
     let server: APIServer
@@ -32,7 +35,9 @@ final class MasterProcess: @unchecked Sendable {
         store = StoreMember(world.log, on: machine)
         store.alter = { world.mistake?.altered($0) ?? $0 }
         var policies = PolicyConfiguration(serviceAccountKey: world.accountKey)
-        (policies.notReadyTolerationSeconds, policies.unreachableTolerationSeconds) = (10, 10)
+        (policies.notReadyTolerationSeconds, policies.unreachableTolerationSeconds) = (
+            Self.tolerationSeconds, Self.tolerationSeconds
+        )
         server = APIServer(
             APIServerConfiguration(name: machine.name), store: store, schema: world.schema, policy: Policy(policies),
             metrics: MetricsRegistry(), group: MachineLoop(machine), logger: world.logger)
@@ -47,10 +52,12 @@ final class MasterProcess: @unchecked Sendable {
             let served = ServedResources(
                 current: { catalogue.current.schema.served.map { ServedResource($0) } },
                 onChange: { catalogue.onChange($0) })
-            let options = ControllerOptions(identity: name, rootCA: "", served: served)
+            var options = ControllerOptions(identity: name, rootCA: "", served: served)
+            options.settings.earlyReplacement = EarlyReplacement(defaultTolerationSeconds: Self.tolerationSeconds)
             let controllers = ControllerGroup(client: link(.controllers, fence: nil), options: options)
             let scheduler = SchedulerLoop(
                 client: link(.scheduler, fence: nil), options: SchedulerOptions(identity: name))
+            controllers.consult { scheduler.choice(forCopyOf: $0) }
             controllers.start()
             scheduler.start()
             loops = (controllers, scheduler)

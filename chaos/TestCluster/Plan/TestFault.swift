@@ -79,7 +79,7 @@ package struct TestFault: Hashable, Sendable, CustomStringConvertible {
         return .host(choice)
     }
 
-    /// By default a node is away until its pods are evicted, and the API for two Leases of client-go.
+    /// By default a node is away until its replicas are replaced, and the API for two Leases of client-go.
     package var milliseconds: Int {
         if let chosenMilliseconds { return chosenMilliseconds }
         switch kind {

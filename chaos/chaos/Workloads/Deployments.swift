@@ -46,6 +46,11 @@ final class Deployments: Workload {
 
     /// Waits until `web` has its size again, then looks at its pods.
     func settle() async {
+        // The pods of a worker that has returned stand beside their replacements until they are ready.
+        _ = await milliseconds(withinSeconds: Self.settleSeconds) { () async throws(StatusError) in
+            try await client.list(.pods, namespace: namespace, ListOptions(labelSelector: "app=\(Self.web)")).items
+                .allSatisfy { $0.isBeingDeleted || Replacement(of: $0) == nil }
+        }
         let ready = await readyEndpoints(Self.web, reach: Self.webReplicas, withinSeconds: Self.settleSeconds)
         let began = site.journal.now
         do throws(StatusError) {

@@ -33,6 +33,8 @@ extension ObjectClient {
     package func askForReplacement(of pod: JSON) async throws(StatusError) {
         var condition = Replacement.awaited.condition
         condition["lastTransitionTime"] = .string(Timestamp.text(Timestamp.nowSeconds()))
+        // The controllers give a reason if they have asked themselves, and then answer nobody.
+        condition["reason"] = .null
         _ = try await patch(
             .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .strategic,
             ["metadata": ["uid": .string(pod.uid)], "status": ["conditions": [condition]]])

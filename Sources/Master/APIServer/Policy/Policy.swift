@@ -39,8 +39,8 @@ package struct PolicyConfiguration: Sendable {
     /// The configured authorizers; nil means Node and RBAC.
     package var authorizers: AuthorizerChain?
     /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; Kubernetes' default.
-    package var notReadyTolerationSeconds: Int64? = 300
-    package var unreachableTolerationSeconds: Int64? = 300
+    package var notReadyTolerationSeconds: Int64 = 300
+    package var unreachableTolerationSeconds: Int64 = 300
     package var podSecurity = PodSecurityConfiguration()
     /// The admission plugins that are enabled or disabled, unlike the default.
     package var plugins = PluginChoice()

@@ -16,24 +16,9 @@ struct TaintNodesByCondition: AdmissionPlugin {
 }
 
 struct DefaultTolerationSeconds: AdmissionPlugin {
-    /// `--default-not-ready-toleration-seconds` and `--default-unreachable-toleration-seconds`; nil for a time that depends
-    /// on the pod.
-    var notReadySeconds: Int64? = 300
-    var unreachableSeconds: Int64? = 300
-
-    /// Only a pod that a replacement on another node can take over from gains from a quick eviction. Others would be
-    /// lost, count as failed, or wait for their node anyway.
-    private static func seconds(for write: WriteRequest, _ reader: any ObjectReader) -> Int64 {
-        let owner: String? = write.object.controllerReference?["kind"]?.string
-        guard owner == "ReplicaSet" || owner == "ReplicationController" else { return 300 }
-        let isTied: Bool = (write.object["spec", "volumes"]?.elements ?? []).contains { volume in
-            guard let name = volume["persistentVolumeClaim", "claimName"]?.string else { return false }
-            let claim: JSON? = reader.get(.persistentVolumeClaims, namespace: write.attributes.namespace, name: name)
-            let modes: [JSON] = claim?["spec", "accessModes"]?.elements ?? []
-            return !modes.contains("ReadWriteMany") && !modes.contains("ReadOnlyMany")
-        }
-        return isTied ? 300 : 10
-    }
+    /// `--default-not-ready-toleration-seconds` and `--default-unreachable-toleration-seconds`.
+    var notReadySeconds: Int64 = 300
+    var unreachableSeconds: Int64 = 300
 
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation != .delete else { return }
@@ -48,7 +33,6 @@ struct DefaultTolerationSeconds: AdmissionPlugin {
                 return (toleratedKey == key || toleratedKey.isEmpty) && (effect == "NoExecute" || effect.isEmpty)
             }
             if isTolerated { continue }
-            let seconds: Int64 = seconds ?? Self.seconds(for: write, reader)
             tolerations.append([
                 "key": .string(key), "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": .int(seconds)
             ])

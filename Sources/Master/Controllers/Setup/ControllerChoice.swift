@@ -1,5 +1,5 @@
 // Reads `--controllers`, with kube-controller-manager's names: `NAME` runs a controller, `-NAME` does not, and `*` runs
-// all that are not named. Tern's own loops, which have no such name, always run in a cluster.
+// all that are not named. Of Tern's own loops, only `replica-spread-controller` has a name; the others always run.
 
 import API
 
@@ -84,6 +84,7 @@ package struct ControllerChoice: Sendable {
         Entry("persistentvolume-attach-detach-controller", "attachdetach", loops: ["attachdetach-controller"]),
         Entry("pod-garbage-collector-controller", "podgc", loops: ["pod-garbage-collector"]),
         Entry("podcertificaterequest-cleaner-controller"),
+        Entry("replica-spread-controller"),
         Entry("replicaset-controller", "replicaset"),
         Entry("replicationcontroller-controller", "replicationcontroller", loops: ["replication-controller"]),
         Entry("resourceclaim-controller", "resource-claim-controller", loops: ["resource_claim"]),

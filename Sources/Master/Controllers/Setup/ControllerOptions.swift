@@ -43,6 +43,8 @@ package struct ControllerOptions: Sendable {
     package var writeDelay: @Sendable () -> Int64 = { 0 }
     /// Whether the cluster is being switched off or on as a whole. No node then gets a taint that evicts its pods.
     package var isSwitchedOff: @Sendable () -> Bool = { false }
+    /// Whether planned work has the cluster's turn. No replica moves for the sake of spreading meanwhile.
+    package var isTurnHeld: @Sendable () -> Bool = { false }
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
 

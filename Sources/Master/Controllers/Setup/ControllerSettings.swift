@@ -12,8 +12,24 @@ package struct ControllerSettings: Sendable {
     /// `--legacy-service-account-token-clean-up-period`.
     package var unusedTokenMilliseconds: Int64 = 365 * 86_400_000
     package var autoscaler = AutoscalerSettings()
+    package var earlyReplacement: EarlyReplacement = EarlyReplacement()
 
     package init() {}
+}
+
+/// When a replica of a lost node is replaced before its eviction, which Kubernetes never does.
+package struct EarlyReplacement: Sendable {
+    /// The keys of the taints that start a replacement.
+    let taints: Set<String>
+    /// The toleration that admission adds. A pod with another one was given it on purpose, and waits for its eviction.
+    let defaultTolerationSeconds: Int64
+
+    package init(ifNotReady: Bool = true, ifUnreachable: Bool = true, defaultTolerationSeconds: Int64 = 300) {
+        taints = Set(
+            (ifNotReady ? ["node.kubernetes.io/not-ready"] : [])
+                + (ifUnreachable ? ["node.kubernetes.io/unreachable"] : []))
+        self.defaultTolerationSeconds = defaultTolerationSeconds
+    }
 }
 
 /// The flags that begin with `--horizontal-pod-autoscaler-`.

@@ -3,6 +3,9 @@
 
 import API
 
+/// Returns the node that the scheduler would choose for another pod like this one; nil if there is none.
+package typealias NodeChoice = @Sendable (_ pod: JSON) -> String?
+
 /// The caches and settings from which controllers are built. Every `Loop` registers here when it is created, so that
 /// all loops are started and stopped with leadership.
 package final class ControllerSetup {
@@ -11,6 +14,8 @@ package final class ControllerSetup {
     let options: ControllerOptions
     /// When each node last sent a heartbeat. The node controllers keep it.
     let health = Locked(NodeHealth())
+    /// Empty on a master that has no scheduler.
+    let scheduler: Locked<NodeChoice?> = Locked(nil)
     private(set) var loops: [Loop] = []
 
     package init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {

@@ -4,7 +4,7 @@ import API
 /// The traits by which a new leader finds the pods that its loops must check. It is busy with the clients of the
 /// failed master then, and a scan of 150,000 pods takes about 0.1 s for each loop.
 enum PodTrait: String, CaseIterable {
-    case trackedByJob, hasEphemeralVolumes, hasDeviceClaims, markedForDisruption, fenceable
+    case trackedByJob, hasEphemeralVolumes, hasDeviceClaims, markedForDisruption, fenceable, leaving
 
     fileprivate var entry: String { "trait:\(rawValue)" }
 
@@ -13,6 +13,7 @@ enum PodTrait: String, CaseIterable {
         allCases.filter { trait in
             switch trait {
             case .trackedByJob: pod.isTracked
+            case .leaving: pod.replacement != nil && pod.isActive
             case .fenceable: pod.isFenceable
             case .hasEphemeralVolumes: !pod.claims.ephemeral.isEmpty
             case .hasDeviceClaims: !pod.deviceClaims.isEmpty

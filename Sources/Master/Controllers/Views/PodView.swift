@@ -102,6 +102,7 @@ package final class PodView: Sendable {
     let isEvictedByTaint: Bool
     let removal: PodRemoval?
     let replacement: Replacement?
+    let replacementCause: ReplacementCause?
     /// When the replacement was asked for; 0 if that is unknown.
     let replacementAskedAt: Int64
     /// Whether the scheduler has found no node for the pod.
@@ -153,8 +154,9 @@ package final class PodView: Sendable {
         let disruption: JSON? = json.condition("DisruptionTarget")
         removal = disruption?["status"] == "True" ? disruption?["reason"]?.string.flatMap(PodRemoval.init) : nil
         replacement = Replacement(of: json)
-        replacementAskedAt =
-            Replacement.condition(of: json)?["lastTransitionTime"]?.string.flatMap(Timestamp.milliseconds) ?? 0
+        let replaced: JSON? = replacement == nil ? nil : Replacement.condition(of: json)
+        replacementCause = replaced.map { ReplacementCause(rawValue: $0["reason"]?.string ?? "") ?? .request }
+        replacementAskedAt = replaced?["lastTransitionTime"]?.string.flatMap(Timestamp.milliseconds) ?? 0
         isUnschedulable = scheduledCondition?["status"] == "False"
         isEdited = json.generation > 1
         isFenceable = FenceTerms.applies(to: json)

@@ -29,14 +29,10 @@ package struct ReplicaPlan: Sendable {
     let kind: ReplicaKind
     let object: JSON
     let now: Int64
-    private let mayOverlap: @Sendable (PodView) -> Bool
+    private let rules: ReplacementRules
 
-    /// `mayOverlap` tells whether a second copy of a replica may run beside it.
-    package init(
-        _ kind: ReplicaKind, _ object: JSON, now: Int64,
-        mayOverlap: @escaping @Sendable (PodView) -> Bool = { _ in true }
-    ) {
-        self.mayOverlap = mayOverlap
+    package init(_ kind: ReplicaKind, _ object: JSON, now: Int64, rules: ReplacementRules? = nil) {
+        self.rules = rules ?? ReplacementRules(of: object, now: now)
         self.kind = kind
         self.object = object
         self.now = now
@@ -51,27 +47,29 @@ package struct ReplicaPlan: Sendable {
         var changes = ownership.changes(alive)
         let owned = alive.filter(ownership.ownsOrAdopts)
         let activePods = owned.filter { !$0.isBeingDeleted }
-        // As in Kubernetes, a crowded node counts only for a set that has an owner.
-        let related: [PodView] = object.controllerReference == nil ? [] : activePods + siblings
-        let leaving = LeavingReplicas(owned, wanted: wanted, now: now, mayOverlap: mayOverlap)
-        if !object.isBeingDeleted { changes += scale(leaving.staying, related: related) }
-        changes += status(activePods, terminating: owned.count - activePods.count, failure: failure)
-        return changes + leaving.changes + LeavingReplicas.removals(among: pods.filter { $0.owner?.uid == object.uid })
+        let replicas = LeavingReplicas(owned, wanted: wanted, now: now, rules: rules) {
+            $0.isAvailable(minReadySeconds, now: now)
+        }
+        // As in Kubernetes, a crowded node counts only for a set that has an owner, unless a replica has returned.
+        let related = object.controllerReference == nil && replicas.rejoining.isEmpty ? [] : activePods + siblings
+        changes += replicas.marks
+        if !object.isBeingDeleted { changes += scale(replicas, related: related) }
+        // A pod on a lost node must not keep a rollout from completing.
+        let counted = replicas.staying + replicas.leaving.filter(\.isReady)
+        changes += status(counted, terminating: owned.count - activePods.count, failure: failure)
+        return changes + replicas.answers + LeavingReplicas.removals(among: pods.filter { $0.owner?.uid == object.uid })
     }
 
     private var wanted: Int64 { object.number("spec", "replicas", or: 1) }
     private var minReadySeconds: Int64 { object.number("spec", "minReadySeconds") }
 
-    private func scale(_ activePods: [PodView], related: [PodView]) -> [Change] {
-        let missing = wanted &- Int64(activePods.count)
-        if missing > 0 {
-            let pod = PodTemplate.pod(of: object, kind.kind)
-            return [.inParallel(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
-        }
-        guard missing < 0 else { return [] }
-        let toDelete = DeletionOrder.sorted(activePods, related: related, now: now).prefix(
-            min(Int(-missing), Self.burstMax))
-        return [.inParallel(toDelete.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) })]
+    private func scale(_ replicas: LeavingReplicas, related: [PodView]) -> [Change] {
+        let missing = wanted &- Int64(replicas.staying.count)
+        let surplus = missing < 0 ? DeletionOrder.sorted(replicas.staying, related: related, now: now) : []
+        let endings = replicas.endings(of: Array(surplus.prefix(min(Int(max(0, 0 &- missing)), Self.burstMax))))
+        guard missing > 0 else { return endings }
+        let pod = PodTemplate.pod(of: object, kind.kind)
+        return endings + [.inParallel(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
     }
 
     private func status(_ activePods: [PodView], terminating: Int, failure: String?) -> [Change] {

@@ -9,6 +9,8 @@ struct WorkloadLoops: ControllerArea {
     private let replicaSets: Loop
     private let replicationControllers: Loop
     private let daemonSets: Loop
+    /// Wakes the sets that have pods on a node. A handler of nodes must not read the pods, whose handlers read nodes.
+    private let taintedNodes: Loop
 
     init(_ setup: ControllerSetup) {
         caches = setup.caches
@@ -17,6 +19,13 @@ struct WorkloadLoops: ControllerArea {
         replicationControllers = Self.replicas(
             .replicationController, "replication-controller", caches.replicationControllers, setup)
         daemonSets = Self.daemons(setup)
+        let loops: [String: Loop] = ["ReplicaSet": replicaSets, "ReplicationController": replicationControllers]
+        taintedNodes = Loop("tainted-node-controller", setup, seed: { [] }) { [caches] node, _ in
+            for pod in caches.pods.values("node:\(node)") {
+                if let owner = pod.owner { loops[owner.kind]?.enqueue("\(pod.namespace)/\(owner.name)") }
+            }
+            return ReconcileResult()
+        }
     }
 
     private static func deployments(_ setup: ControllerSetup) -> Loop {
@@ -68,11 +77,17 @@ struct WorkloadLoops: ControllerArea {
         _ kind: ReplicaKind, _ name: String, _ cache: IndexedCache<JSON>, _ setup: ControllerSetup
     ) -> Loop {
         let caches = setup.caches
+        // Whoever switches evictions off wants no replacements on a node's loss either.
+        let evicts = !setup.options.settings.choice.disabledLoops.contains("taint-eviction-controller")
+        let settings =
+            evicts ? setup.options.settings.earlyReplacement : EarlyReplacement(ifNotReady: false, ifUnreachable: false)
         return Loop(name, setup, seed: { cache.keys }) { key, leader in
             guard let object = cache.get(key) else { return ReconcileResult() }
             let pods = caches.pods.ownedOrAdoptable(by: object, kind.selector(of: object))
             let siblings = siblings(of: object, cache).flatMap { caches.pods.values("owner:\($0.uid)") }
-            let plan = ReplicaPlan(kind, object, now: leader.now()) { caches.mayOverlap($0, of: object) }
+            let now = leader.now()
+            let plan = ReplicaPlan(
+                kind, object, now: now, rules: caches.replacementRules(of: object, settings, now: now))
             let result = await leader.perform(plan.changes(pods, siblings: siblings))
             recordPodEvents(result, object, leader)
             guard let failure = result.failures.first(where: \.isAboutPods) else { return result }
@@ -153,7 +168,8 @@ extension WorkloadLoops {
         caches.pods.onChange { [self] _, old, new in
             for pod in [old, new].compactMap({ $0 }) { enqueueOwner(of: pod, isGone: new == nil) }
         }
-        caches.nodes.onChange { [caches, daemonSets] _, old, new in
+        caches.nodes.onChange { [caches, daemonSets, taintedNodes] name, old, new in
+            if old?.taints ?? [] != new?.taints ?? [] { taintedNodes.enqueue(name) }
             if let old, let new, old.labels == new.labels, old.taints == new.taints { return }
             for key in caches.daemonSets.keys { daemonSets.enqueue(key) }
         }

@@ -32,6 +32,8 @@ package struct TurnDesk: Sendable {
         } catch { return (.unreadable, record.modRevision) }
     }
 
+    package static func isHeld(in replica: Replica) -> Bool { stored(in: replica).turn != nil }
+
     /// Whether nodes may be away because the cluster is being switched off, or was until this master started.
     package static func excusesNodes(in replica: Replica, startedAt: ContinuousClock.Instant) -> Bool {
         guard let turn = stored(in: replica).turn, turn.purpose == .powerOff else { return false }

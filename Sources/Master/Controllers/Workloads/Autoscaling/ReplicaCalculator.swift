@@ -174,6 +174,8 @@ package struct ReplicaCalculator: Sendable {
         if pods.isEmpty { throw Failure(message: "no pods returned by selector while calculating replica count") }
         var groups = PodGroups()
         for pod in pods where !pod.isBeingDeleted && pod["status", "phase"] != "Failed" {
+            // The replacement of a pod on a lost node counts in its place.
+            if Replacement(of: pod) != nil, usage[pod.name] == nil { continue }
             guard pod["status", "phase"] != "Pending" else {
                 groups.unready.append(pod.name)
                 continue

@@ -1,0 +1,74 @@
+// Tells which replicas of a set may get a replacement while they still exist, and when the loss of a node calls for one.
+import API
+
+package struct ReplacementRules: Sendable {
+    /// A node that reports a fault itself may serve on, and many such faults pass, so its pods wait for this time.
+    private static let notReadyMilliseconds: Int64 = 10_000
+
+    private let set: JSON
+    private let deployment: JSON?
+    private let settings: EarlyReplacement
+    private let now: Int64
+    private let node: @Sendable (String) -> NodeView?
+    private let claim: @Sendable (String) -> JSON?
+
+    /// `deployment` owns the set. `node` and `claim` find objects by their keys.
+    package init(
+        of set: JSON, deployment: JSON? = nil, _ settings: EarlyReplacement = EarlyReplacement(), now: Int64,
+        node: @escaping @Sendable (String) -> NodeView? = { _ in nil },
+        claim: @escaping @Sendable (String) -> JSON? = { _ in nil }
+    ) {
+        (self.set, self.deployment, self.settings) = (set, deployment, settings)
+        (self.now, self.node, self.claim) = (now, node, claim)
+    }
+
+    /// Whether a second copy may start while the pod is known to run. That needs a surge, which only a Deployment states.
+    func mayOverlap(_ pod: PodView) -> Bool {
+        guard !runsOnceAtMost(pod) else { return false }
+        guard let deployment else { return set.controllerReference == nil }
+        let surge: JSON = deployment["spec", "strategy", "rollingUpdate", "maxSurge"] ?? "25%"
+        return IntOrPercent.resolve(surge, of: 1, roundUp: true) > 0
+    }
+
+    /// The milliseconds until the loss of the pod's node calls for a replacement. It is nil if the node is well, or if
+    /// the pod waits for its eviction. The node's taint is the signal, so the brake for mass failures applies.
+    func waitAfterLoss(_ pod: PodView) -> Int64? {
+        let outage: TimedTaint? = node(pod.nodeName)?.taints.first {
+            $0.taint.effect == "NoExecute" && settings.taints.contains($0.taint.key)
+        }
+        guard let outage, !runsOnceAtMost(pod), hasDefaultToleration(pod, of: outage.taint) else { return nil }
+        guard outage.taint.key == NodeLifecyclePlan.notReady, let since = outage.since else { return 0 }
+        return max(0, Self.notReadyMilliseconds &- abs(now &- since))
+    }
+
+    /// `Recreate`, fencing and a volume for one node each forbid a second copy. The set of a missing Deployment waits.
+    private func runsOnceAtMost(_ pod: PodView) -> Bool {
+        let isShared: Bool = pod.claims.named.allSatisfy { name in
+            let modes: [JSON] = claim("\(pod.namespace)/\(name)")?["spec", "accessModes"]?.elements ?? []
+            return modes.contains("ReadWriteMany") || modes.contains("ReadOnlyMany")
+        }
+        let isUnknown: Bool = deployment == nil && set.controllerReference?["kind"] == "Deployment"
+        return !isShared || pod.isFenceable || isUnknown || deployment?["spec", "strategy", "type"] == "Recreate"
+    }
+
+    /// A template that names a node, or tolerates the taint with any effect, could put the replacement on the same node.
+    private func hasDefaultToleration(_ pod: PodView, of taint: Taint) -> Bool {
+        let template: JSON = set["spec", "template", "spec"] ?? [:]
+        let isChosen: Bool = (template["tolerations"]?.elements ?? []).map(Toleration.init).contains {
+            $0.tolerates(taint) || $0.tolerates(Taint(key: taint.key, effect: "NoSchedule"))
+        }
+        guard !isChosen, template["nodeName"] == nil,
+            let index = pod.tolerations.firstIndex(where: { $0.tolerates(taint) })
+        else { return false }
+        return pod.tolerationSeconds[index] == settings.defaultTolerationSeconds
+    }
+}
+
+extension Caches {
+    func replacementRules(of set: JSON, _ settings: EarlyReplacement, now: Int64) -> ReplacementRules {
+        let owner: Owner? = Owner(set.controllerReference).flatMap { $0.kind == "Deployment" ? $0 : nil }
+        return ReplacementRules(
+            of: set, deployment: owner.flatMap { deployments.get("\(set.namespace)/\($0.name)") }, settings, now: now,
+            node: { [nodes] in nodes.get($0) }, claim: { [storage] in storage.claims.get($0) })
+    }
+}
