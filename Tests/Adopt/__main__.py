@@ -10,9 +10,10 @@ from Harness.program import exit_on_signal
 from life import LIFE
 from machines import HERE, Lab
 from mishaps import MISHAPS
+from routine import routine
 from steps import STEPS, crowd
 
-FURTHER = [crowd, *MISHAPS, *LIFE]
+FURTHER = [crowd, *MISHAPS, *LIFE, routine]
 
 
 def main() -> None:

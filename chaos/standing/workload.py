@@ -30,13 +30,16 @@ PROTOCOLS: tuple[str, ...] = ("WebSocket", "SPDY")
 class Workload:
     """The owner must call `end`. `network` is the path of the outside client's namespace, which pods must reach.
 
-    The cluster must give Services of the type LoadBalancer an address, and serve the metrics API. `load_image` brings
-    an archive to every node. The owner may replace the kubeconfig in one step. `folder` gets the workload's files.
+    The cluster must give Services of the type LoadBalancer an address, and serve the metrics API. Without
+    `has_add_ons`, the parts that need these are left out. `load_image` brings an archive to every node. The owner may
+    replace the kubeconfig in one step. `folder` gets the workload's files.
     """
 
-    def __init__(self, kubeconfig: Path, load_image: Callable[[Path], None], network: str, folder: Path) -> None:
+    def __init__(
+        self, kubeconfig: Path, load_image: Callable[[Path], None], network: str, folder: Path, has_add_ons: bool = True
+    ) -> None:
         self.access, self.load_image = outside.Kubeconfig(kubeconfig), load_image
-        self.network, self.folder = network, folder
+        self.network, self.folder, self.has_add_ons = network, folder, has_add_ons
         self.client = Client(self.access, seconds=60)
         self.parts: list[str] = []
         self.phases: list[Phase] = []
@@ -53,7 +56,8 @@ class Workload:
         self._create(objects.servers(certificate, key))
         self.wait_until_ready()
         self._create(objects.extensions(certificate))
-        PATIENCE.wait("the load balancer has an address", lambda: self._web()["status"]["loadBalancer"].get("ingress"))
+        if self.has_add_ons:
+            PATIENCE.wait("the balancer has an address", lambda: self._web()["status"]["loadBalancer"].get("ingress"))
         web = self._web()
         self._create(objects.clients(*self._collect(), web["spec"]["clusterIP"]))
         self._start_clients(web)
@@ -122,14 +126,15 @@ class Workload:
             for address in node["status"]["addresses"]
             if address["type"] == "InternalIP" and ":" not in address["address"]
         }
-        balancer = web["status"]["loadBalancer"]["ingress"][0]["ip"]
         node_ports = outside.NodePorts(list(nodes.values()), web["spec"]["ports"][0]["nodePort"])
         writer, reader = Client(self.access), Client(self.access)
-        self._repeat("load balancer", 0.3, lambda: observe("load balancer", lambda: fetch(balancer, 80)), overlaps=True)
+        if self.has_add_ons:
+            part, balancer = "load balancer", web["status"]["loadBalancer"]["ingress"][0]["ip"]
+            self._repeat(part, 0.3, lambda: observe(part, lambda: fetch(balancer, 80)), overlaps=True)
+            self._repeat("autoscaler", 3, outside.Autoscaler(Client(self.access)))
         self._repeat("node port", 0.3, node_ports, overlaps=True)
         self._repeat("webhook", 0.4, lambda: outside.write(writer))
         self._repeat("aggregated API", 0.4, lambda: outside.list_things(reader))
-        self._repeat("autoscaler", 3, outside.Autoscaler(Client(self.access)))
         for stream in self.streams:
             self._repeat(stream.part, 1, stream)
         self.parts += ["lease", *(f"{kind} on {node}" for kind in ("dns", "service") for node in nodes)]
