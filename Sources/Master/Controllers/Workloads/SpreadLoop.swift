@@ -95,7 +95,9 @@ private struct Spreader: Sendable {
         // Admission may have added volumes, requests and constraints that the template lacks.
         let whole: JSON
         do { whole = try await leader.client.get(.pods, namespace: pod.namespace, name: pod.name) } catch {
-            return ReconcileResult(requeueAfter: Self.pauseMilliseconds)
+            if error.isNotFound { return ReconcileResult(requeueAfter: Self.pauseMilliseconds) }
+            let read: Change = .require(.alive(.pods, Target(pod)))
+            return ReconcileResult(failures: [ReconcileResult.Failure(change: read, error: error)])
         }
         let moves: Bool = !Self.keepsDataOnNode(whole) && choose(whole).map { $0 != pod.nodeName } == true
         let result = await leader.perform(moves ? LeavingReplicas.ask(for: pod, .spread, now: leader.now()) : [])
