@@ -82,6 +82,22 @@ struct ResumedWatchTests {
         await master.stop()
     }
 
+    @Test func `control loops get every event in order, while their master stands by and when it begins to lead`()
+        async throws
+    {
+        let master = try await Restarted(last: 0)
+        master.server.lead(nil)
+        let (early, whole) = (try await master.watch(after: 0, until: 3), try await master.watch(after: 0, until: 30))
+        for number in 1...3 { _ = try await master.create(number) }
+        #expect(try await early.value == ["m1", "m2", "m3"])
+        for number in 4...30 {
+            if number % 5 == 0 { master.server.lead(number % 10 == 0 ? master.server.client() : nil) }
+            _ = try await master.create(number)
+        }
+        #expect(try await whole.value == (1...30).map { "m\($0)" })
+        await master.stop()
+    }
+
     @Test func `a watch from a compacted revision expires, and the others that waited with it go on`() async throws {
         let master = try await Restarted(last: 20)
         try await master.base.replica.compact(to: Revision(try #require(Int64(master.versions[10]))))

@@ -177,8 +177,12 @@ package final class APIServer: HTTPService {
     /// Returns when the audit log has every event of the requests that have ended.
     package func finishAudit() async { await auditLog?.flush() }
 
-    /// Sets the client that writes APIService conditions while this master leads; nil when it stops leading.
-    package func lead(_ client: (any ObjectClient)?) { remoteAPIs.lead(client) }
+    /// Sets the client that writes APIService conditions while this master leads. With nil another master leads, and the
+    /// watches of this process get their events in batches.
+    package func lead(_ client: (any ObjectClient)?) {
+        remoteAPIs.lead(client)
+        feed.eventLoop.execute { [feed, isStandby = client == nil] in feed.standby.isStandby = isStandby }
+    }
 
     /// Ends the watches of clients, which resume them from their last revision on another connection.
     package func dismissClients() { feed.dismissClients() }

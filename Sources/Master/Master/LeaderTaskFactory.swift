@@ -126,10 +126,11 @@ extension ValueEncryption: LeaderTask {
     package func end() { setLeaderTerm(nil) }
 }
 
-/// The leader task that writes the availability of aggregated API servers into their APIService objects.
+/// The leader task that tells the API server whether it leads. It then writes the conditions of APIServices.
 private struct RemoteAPITask: LeaderTask {
     static let taskName = LeaderTaskName.remoteAPIs
     let server: APIServer
+    func prepare() { server.lead(nil) }
     func begin(_ term: LeaderTerm) { server.lead(term.client) }
     func end() { server.lead(nil) }
 }

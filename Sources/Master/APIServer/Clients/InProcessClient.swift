@@ -167,7 +167,8 @@ package struct InProcessClient: ObjectClient {
             wantsBookmarks: true, timeoutSeconds: nil, isInProcess: true)
         let (stream, continuation) = WatchStream.makeStream(
             bufferingPolicy: .bufferingOldest(StreamWatchSink.backlogEventsMax))
-        let id = feed.join(subscription, StreamWatchSink(schema, isMetadataOnly: options.isMetadataOnly, continuation))
+        let sink = StreamWatchSink(schema, isMetadataOnly: options.isMetadataOnly, continuation, feed.standby)
+        let id = feed.join(subscription, sink)
         continuation.onTermination = { [feed] _ in feed.leave(id, schema.resource.stored) }
         return stream
     }

@@ -12,8 +12,13 @@ final class StreamWatchSink: WatchSink {
     /// See `ListOptions.isMetadataOnly`.
     private let isMetadataOnly: Bool
     private let continuation: WatchStream.Continuation
+    private let batch: StandbyBatch
 
-    init(_ resource: ResourceSchema, isMetadataOnly: Bool, _ continuation: WatchStream.Continuation) {
+    init(
+        _ resource: ResourceSchema, isMetadataOnly: Bool, _ continuation: WatchStream.Continuation,
+        _ batch: StandbyBatch
+    ) {
+        self.batch = batch
         self.resource = resource
         self.isMetadataOnly = isMetadataOnly
         self.continuation = continuation
@@ -21,22 +26,22 @@ final class StreamWatchSink: WatchSink {
 
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool {
         switch type {
-        case .added: return yield(.added(tree(of: object)))
+        case .added: return batch.send(.added(tree(of: object)), to: self)
         case .modified:
             // The stored metadata has no resourceVersion, so it stays the same when only a status or a Lease changes.
             if isMetadataOnly, event.previous?.stored.metadataBytes == object.stored.metadataBytes { return true }
-            return yield(.modified(tree(of: object)))
+            return batch.send(.modified(tree(of: object)), to: self)
         case .deleted:
             // A deleted object shows the revision of its deletion.
             var json = tree(of: object)
             json["metadata", "resourceVersion"] = .string("\(event.revision)")
-            return yield(.deleted(json))
+            return batch.send(.deleted(json), to: self)
         }
     }
 
     private func tree(of object: FeedObject) -> JSON { isMetadataOnly ? object.metadataTree : object.tree(resource) }
 
-    private func yield(_ event: WatchEvent) -> Bool {
+    func yield(_ event: WatchEvent) -> Bool {
         switch continuation.yield(event) {
         case .enqueued: return true
         case .dropped:
@@ -47,7 +52,18 @@ final class StreamWatchSink: WatchSink {
         }
     }
 
-    func bookmark(_ revision: Revision) { _ = yield(.bookmark(resourceVersion: "\(revision)")) }
-    func fail(_ error: StatusError) { continuation.finish(throwing: error) }
-    func finish() { continuation.finish() }
+    func bookmark(_ revision: Revision) {
+        batch.release()
+        _ = yield(.bookmark(resourceVersion: "\(revision)"))
+    }
+
+    func fail(_ error: StatusError) {
+        batch.release()
+        continuation.finish(throwing: error)
+    }
+
+    func finish() {
+        batch.release()
+        continuation.finish()
+    }
 }

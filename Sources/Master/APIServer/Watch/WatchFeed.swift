@@ -45,6 +45,8 @@ final class WatchFeed: Sendable {
     let eventLoop: any EventLoop
     /// Collects the events that go to HTTP clients.
     let batch: ResponseBatch
+    /// Collects the events that go to this process's control loops while another master leads.
+    let standby: StandbyBatch
     let store: any ReplicatedStore
     let state: NIOLoopBoundBox<FeedState>
     private let logger: Logger
@@ -54,6 +56,7 @@ final class WatchFeed: Sendable {
         self.eventLoop = eventLoop
         self.logger = logger
         batch = ResponseBatch(on: eventLoop)
+        standby = StandbyBatch(on: eventLoop)
         state = NIOLoopBoundBox.makeBoxSendingValue(FeedState(resources), eventLoop: eventLoop)
     }
 
