@@ -102,6 +102,7 @@ package struct BackendTable: Sendable {
     }
 
     package var backends: [Backend] { rows.keys.sorted() }
+    var failed: Set<Backend> { Set(rows.lazy.filter { $0.value.state == .failed }.map(\.key)) }
     package func state(of backend: Backend) -> BackendState? { rows[backend]?.state }
     package func connections(to backend: Backend) -> Int { rows[backend]?.connections ?? 0 }
 

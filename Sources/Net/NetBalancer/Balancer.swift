@@ -60,7 +60,11 @@ package final class Balancer: Sendable {
 
     struct State {
         /// The health and load of each backend, which decide the order in which backends are tried.
-        var table: BackendTable
+        var table: BackendTable {
+            didSet { tellFailures() }
+        }
+        var failureObserver: AsyncStream<Set<Backend>>.Continuation?
+        var toldFailures: Set<Backend> = []
         var listeners: [any Channel] = []
         var connections: [ObjectIdentifier: Connection] = [:]
         var round = Round.none
@@ -68,6 +72,12 @@ package final class Balancer: Sendable {
         /// The next check for silent backends is scheduled.
         var isSilenceCheckScheduled = false
         var isStopped = false
+
+        mutating func tellFailures() {
+            guard let failureObserver, case let failed = table.failed, failed != toldFailures else { return }
+            toldFailures = failed
+            failureObserver.yield(failed)
+        }
     }
 
     let configuration: BalancerConfiguration
@@ -131,6 +141,17 @@ package final class Balancer: Sendable {
         state.withLock { state in
             state.table.backends.map { ($0, state.table.state(of: $0) ?? .failed, state.table.connections(to: $0)) }
         }
+    }
+
+    /// Delivers the failed backends now, and whenever they change. It ends the stream of an earlier call.
+    package func followFailures() -> AsyncStream<Set<Backend>> {
+        let (stream, observer) = AsyncStream.makeStream(of: Set<Backend>.self, bufferingPolicy: .bufferingNewest(1))
+        state.withLock { state in
+            exchange(&state.failureObserver, with: observer)?.finish()
+            state.toldFailures = state.table.failed
+            observer.yield(state.toldFailures)
+        }
+        return stream
     }
 
     /// Sets new backends; connections to removed ones are closed.

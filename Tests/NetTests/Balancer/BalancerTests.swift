@@ -74,6 +74,21 @@ private final class Listener: ChannelInboundHandler, Sendable {
             probe: { backend, _ in frozen().contains(backend) ? .failed : .healthy }, logger: Logger(label: "test"))
     }
 
+    @Test func `an observer learns of a failure and of the recovery`() async throws {
+        let ((one, a), (two, b)) = (try await server("a"), try await server("b"))
+        let frozen = Mutex<Set<Backend>>([])
+        let balancer = balancer([a, b]) { frozen.withLock { $0 } }
+        var failures = balancer.followFailures().makeAsyncIterator()
+        _ = try await balancer.listen(host: "127.0.0.1", port: 0)
+        #expect(await failures.next() == [])
+        frozen.withLock { $0 = [b] }
+        #expect(await failures.next() == [b])
+        frozen.withLock { $0 = [] }
+        #expect(await failures.next() == [])
+        await balancer.stop()
+        for server in [one, two] { try await server.close() }
+    }
+
     @Test(.timeLimit(.minutes(5)))
     func `clients of a frozen backend reconnect through another one`() async throws {
         let (first, one) = try await server("one")

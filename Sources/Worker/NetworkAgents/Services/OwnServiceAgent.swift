@@ -9,8 +9,6 @@ import Proxy
 import Synchronization
 
 package final class OwnServiceAgent: Sendable {
-    /// How soon a master that the balancer has given up gets no more connections.
-    private static let masterInterval: Duration = .milliseconds(200)
     private static let retryDelay: Duration = .seconds(1)
 
     private let services: [LocalService]
@@ -94,10 +92,9 @@ package final class OwnServiceAgent: Sendable {
             })
     }
 
+    /// A master that the balancer has given up gets no more connections.
     private func watchMasters() async {
-        while includesAPI {
-            do { try await Task.sleep(for: Self.masterInterval) } catch { return }
-            wakeUpSignal.yield()
-        }
+        guard includesAPI else { return }
+        for await _ in balancer.followFailures() { wakeUpSignal.yield() }
     }
 }
