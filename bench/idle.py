@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Measures what the masters of an idle development cluster write to their disks. Needs root.
+"""Measures the CPU time of an idle development cluster, and what its masters write to their disks. Needs root.
 
-Each master's data is on an ext4 of its own, and the figure is that of its loop device. So it includes the file system's
-journal. /proc/PID/io can show more.
+The cluster has no pods, and a worker's time includes its node proxy's, but not containerd's. Each master's data is on
+an ext4 of its own, and the bytes are those of its loop device. So they include the file system's journal. /proc/PID/io
+can show more.
 """
 import argparse
 import contextlib
@@ -12,9 +13,11 @@ import time
 from pathlib import Path
 
 from Harness.devcluster import DevCluster
+from Harness.processes import cpu_seconds
 from Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
 
 MASTERS: list[str] = ["m1", "m2", "m3"]
+HOSTS: list[str] = [*MASTERS, "w1", "w2"]
 SECTOR_BYTES: int = 512
 SETTLE_SECONDS: int = 120
 
@@ -35,6 +38,15 @@ def written(counters: list[Path]) -> list[int]:
     return [int(file.read_text().split()[6]) * SECTOR_BYTES for file in counters]
 
 
+def own_processes(cluster: DevCluster, host: str) -> list[int]:
+    commands = {each: Path(f"/proc/{each}/cmdline").read_bytes().split(b"\0") for each in cluster.processes(host)}
+    return [each for each, words in commands.items() if {b"master", b"worker", b"node-proxy"} & set(words[1:2])]
+
+
+def used(processes: list[list[int]]) -> list[float]:
+    return [sum(map(cpu_seconds, of_host)) for of_host in processes]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
@@ -53,13 +65,16 @@ def main() -> None:
         cleanup.callback(ignore_signals)
         cluster.up("--timeout", "5m")
         time.sleep(SETTLE_SECONDS)
-        before: list[int] = written(counters)
+        processes = [own_processes(cluster, host) for host in HOSTS]
+        before, used_before = written(counters), used(processes)
         time.sleep(60 * options.minutes)
-        after: list[int] = written(counters)
+        after, used_after = written(counters), used(processes)
         # A cluster that has failed writes little too.
         print(cluster.tern("status").strip(), end="\n\n")
         for master, first, last in zip(MASTERS, before, after, strict=True):
             print(f"{master}: {(last - first) / options.minutes * 1440 / 1e9:.2f} GB a day")
+        for host, earlier, later in zip(HOSTS, used_before, used_after, strict=True):
+            print(f"{host}: {(later - earlier) / options.minutes / 60 * 1000:.1f} ms of CPU a second")
 
 
 if __name__ == "__main__":

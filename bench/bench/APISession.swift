@@ -6,7 +6,7 @@ import NIOCore
 import System
 
 enum APIRow: String, CaseIterable, Sendable, ExpressibleByArgument {
-    case idle, get, getProtobuf = "get-protobuf", create, patch, apply
+    case idle, get, getProtobuf = "get-protobuf", create, createSingle = "create-single", patch, apply
     case list, listProtobuf = "list-protobuf", listLabel = "list-label", listNode = "list-node"
     case table, tableGzip = "table-gzip", clientList = "client-list", clientSync = "client-sync"
     case watch100 = "watch-100", watch, podWrite = "pod-write", podWriteWatched = "pod-write-watched", leases
@@ -143,8 +143,8 @@ final class APISession: @unchecked Sendable {
         case .get, .getProtobuf:
             let get = APIRequest(path: "\(configMaps)/read", accept: row == .get ? .json : .protobuf, objects: 1)
             return try closed(many) { _, _ in get }
-        case .create:
-            return try closed(many) { [self] _, _ in
+        case .create, .createSingle:
+            return try closed(row == .create ? many : 1) { [self] _, _ in
                 APIRequest.create(configMaps, Manifests.configMap("created-\(change())")).with { $0.objects = 1 }
             }
         case .patch: return try closed(many) { [self] client, _ in patch("patched-\(client)") }
