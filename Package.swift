@@ -237,32 +237,33 @@ let package = Package(
         module(
             "Sources/Master/Encryption",
             uses: """
-                API Identity KVCore KVReplica MasterSetup NetGRPC NetPKI Objects Protobuf Raft Crypto Logging NIOCore
+                API Identity KVCore KVReplica MasterSetup NetGRPC NetPKI Objects Polling Protobuf Raft Crypto Logging
+                NIOCore
                 """),
         module(
             "Sources/Master/LeaderWork",
             uses: """
                 API APIClient APIServer Access Controllers Health Identity KVCore KVReplica MasterSetup NetHTTP NetPKI
-                Operations Raft System Crypto Logging NIOCore NIOPosix
+                Operations Polling Raft System Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/Master/Monitoring",
             uses: """
                 API APIServer Access CDashboard Controllers Health Identity KVCore KVReplica Kinds LeaderWork
-                MasterSetup NetHTTP NetPKI Objects Operations Raft Recovery Scheduler System WhatIf Logging NIOCore
-                NIOPosix
+                MasterSetup NetHTTP NetPKI Objects Operations Polling Raft Recovery Scheduler System WhatIf Logging
+                NIOCore NIOPosix
                 """),
         module(
             "Sources/Master/Serving",
             uses: """
                 API APIClient APIServer Controllers Identity KVCore KVReplica LeaderWork MasterSetup Monitoring NetHTTP
-                NetPKI Objects Operations Raft Crypto Logging NIOCore
+                NetPKI Objects Operations Polling Raft Crypto Logging NIOCore
                 """),
         module(
             "Sources/Master/Membership",
             uses: """
                 API APIServer Encryption Health Identity KVCore KVReplica LeaderWork MasterSetup NetHTTP Objects
-                Operations Raft Serving System Logging NIOCore
+                Operations Polling Raft Serving System Logging NIOCore
                 """),
         module(
             "Sources/Master/Master",
@@ -279,12 +280,12 @@ let package = Package(
             uses: "API CLinux CRI NetHTTP NetPKI Pods ProcessLog System Tracing Logging NIOCore"),
         module(
             "Sources/Worker/PodStorage",
-            uses: "API CLinux CRI NetGRPC NetPKI NodeHost Pods Protobuf System Logging NIOCore"),
+            uses: "API CLinux CRI NetGRPC NetPKI NodeHost Pods Polling Protobuf System Logging NIOCore"),
         module(
             "Sources/Worker/Kubelet",
             uses: """
-                API CRI Fencing NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods ProcessLog Protobuf System
-                Health Tracing Logging NIOCore NIOHTTP1
+                API CRI Fencing Health NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods Polling ProcessLog
+                Protobuf System Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
         module("Sources/Worker/Network", uses: "API CLinux NetLoss System Logging"),
@@ -292,8 +293,8 @@ let package = Package(
         module(
             "Sources/Worker/NodeSetup",
             uses: """
-                API APIClient CLinux CRI DNSServer NetBalancer NetHTTP NetPKI Network NodeHost Pods ProcessLog Proxy
-                System Tracing Crypto Logging NIOCore
+                API APIClient CLinux CRI DNSServer NetBalancer NetHTTP NetPKI Network NodeHost Pods Polling ProcessLog
+                Proxy System Tracing Crypto Logging NIOCore
                 """),
         module(
             "Sources/Worker/NodeTrials",
@@ -304,20 +305,20 @@ let package = Package(
         module(
             "Sources/Worker/Supervision",
             uses: """
-                API CLinux CRI Fencing Health Kubelet NetHTTP NodeHost NodeSetup NodeTrials Pods ProcessLog System Logging
-                NIOCore
+                API CLinux CRI Fencing Health Kubelet NetHTTP NodeHost NodeSetup NodeTrials Pods Polling ProcessLog
+                System Logging NIOCore
                 """),
         module(
             "Sources/Worker/NetworkAgents",
             uses: """
-                API DNSServer Health NetBalancer NetDNS NetHTTP Network NodeSetup NodeTrials Pods Proxy System Logging
-                NIOCore
+                API DNSServer Health NetBalancer NetDNS NetHTTP Network NodeSetup NodeTrials Pods Polling Proxy System
+                Logging NIOCore
                 """),
         module(
             "Sources/Worker/NodeProxy",
             uses: """
                 API APIClient DNSServer Health Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeSetup
-                NodeTrials ProcessLog Proxy System Logging NIOCore
+                NodeTrials Polling ProcessLog Proxy System Logging NIOCore
                 """),
         module(
             "Sources/Worker/Worker",

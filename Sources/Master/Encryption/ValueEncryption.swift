@@ -10,6 +10,7 @@ import MasterSetup
 import NIOCore
 import NetPKI
 import Objects
+import Polling
 import Raft
 import Synchronization
 

@@ -4,6 +4,7 @@ import Identity
 import KVReplica
 import Logging
 import MasterSetup
+import Polling
 import Raft
 import Synchronization
 

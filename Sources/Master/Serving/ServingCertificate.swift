@@ -9,6 +9,7 @@ import MasterSetup
 import NetPKI
 import Objects
 import Operations
+import Polling
 import Synchronization
 
 package final class ServingCertificate: Sendable {

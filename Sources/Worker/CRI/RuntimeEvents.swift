@@ -6,6 +6,8 @@ import NetGRPC
 import Protobuf
 
 package struct RuntimeEvents: Sendable {
+    package enum Notice: Sendable { case subscribed, event, ended }
+
     private static let path = "/containerd.services.events.v1.Events/Subscribe"
     private static let filters = ["topic==\"/tasks/exit\"", "topic==\"/tasks/oom\""]
     private static let retryInterval: Duration = .seconds(10)
@@ -18,16 +20,18 @@ package struct RuntimeEvents: Sendable {
         self.logger = logger
     }
 
-    /// Calls `onEvent` after each event, until the task is cancelled.
-    package func run(_ onEvent: @Sendable () -> Void) async {
+    /// Passes on the events, and the start and the end of each subscription, until the task is cancelled.
+    package func run(_ tell: @Sendable (Notice) -> Void) async {
         var request = ProtobufWriter()
         request.strings(1, Self.filters)
         while !Task.isCancelled {
             do throws(GRPCStatus) {
                 let call = try await channel.serverStream(Self.path, request.bytes)
+                tell(.subscribed)
+                defer { tell(.ended) }
                 while try await call.next() != nil {
                     if Task.isCancelled { return call.cancel() }
-                    onEvent()
+                    tell(.event)
                 }
             } catch {
                 if error.code == .unimplemented { return }

@@ -9,6 +9,7 @@ import NetPKI
 import NodeHost
 import PodStorage
 import Pods
+import Synchronization
 import System
 
 package final class Kubelet: Sendable {
@@ -139,7 +140,12 @@ package final class Kubelet: Sendable {
             for component in components {
                 group.addTask { await component() }
             }
-            group.addTask { [loop, events] in await events.run { loop.requestPoll() } }
+            group.addTask { [loop, events, executor] in
+                await events.run { notice in
+                    executor.pace.withLock { $0.note(notice, now: Clock.steady()) }
+                    loop.requestPoll()
+                }
+            }
             group.addTask(executorPreference: urgent) { await self.renewLease() }
             // The loop ends when `stop` is called or the task is cancelled. All other components then stop too.
             await loop.run()

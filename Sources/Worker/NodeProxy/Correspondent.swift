@@ -7,6 +7,7 @@ import Logging
 import NetHTTP
 import NodeSetup
 import NodeTrials
+import Polling
 import ProcessLog
 import Synchronization
 import System
@@ -33,7 +34,9 @@ final class Correspondent: Sendable {
 
     /// Returns when a successor has reached the stage.
     func awaitSuccessor(at stage: NodeProxyReport.Stage) async throws {
-        while state.withLock({ $0.successor.map { $0 < stage } ?? true }) { try await Task.sleep(for: Self.interval) }
+        while state.withLock({ $0.successor.map { $0 < stage } ?? true }) {
+            try await Beat.sleep(atMost: Self.interval * 2)
+        }
     }
 
     /// Runs until the task is cancelled. `round` carries out the orders, and returns the report.

@@ -3,6 +3,7 @@ import Logging
 import NetBalancer
 import NetPKI
 import NodeSetup
+import Polling
 
 struct WorkerFiles: Sendable {
     private static let interval: Duration = .milliseconds(500)
@@ -30,7 +31,7 @@ struct WorkerFiles: Sendable {
                 balancer.replace(Self.masters(configuration))
                 do { try reload(&loaded) } catch { logger.warning("the node's certificates are unreadable: \(error)") }
             }
-            do { try await Task.sleep(for: Self.interval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.interval) } catch { return }
         }
     }
 

@@ -4,6 +4,7 @@ import API
 import Glibc
 import Logging
 import NodeSetup
+import Polling
 import ProcessLog
 import System
 
@@ -58,7 +59,7 @@ package actor NodeProxyKeeper {
                 if lastError != "\(error)" { logger.error("the node proxy cannot be kept running: \(error)") }
                 lastError = "\(error)"
             }
-            do { try await Task.sleep(for: Self.interval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.interval) } catch { return }
         }
     }
 

@@ -8,6 +8,7 @@ import MasterSetup
 import NIOCore
 import NetHTTP
 import NetPKI
+import Polling
 
 package final class ComponentPodTask: LeaderTask {
     package static let taskName = LeaderTaskName.components

@@ -8,6 +8,7 @@ import KVReplica
 import Logging
 import MasterSetup
 import NetPKI
+import Polling
 import Raft
 import Synchronization
 

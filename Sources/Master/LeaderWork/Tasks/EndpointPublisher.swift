@@ -8,6 +8,7 @@ import Logging
 import MasterSetup
 import NIOCore
 import Operations
+import Polling
 import Raft
 
 package struct EndpointPublisher: Sendable {

@@ -7,6 +7,7 @@ import KVReplica
 import LeaderWork
 import Logging
 import MasterSetup
+import Polling
 import Raft
 import Synchronization
 

@@ -9,6 +9,7 @@ import Logging
 import MasterSetup
 import NIOPosix
 import Operations
+import Polling
 import Raft
 import System
 

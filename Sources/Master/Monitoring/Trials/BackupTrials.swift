@@ -10,6 +10,7 @@ import Logging
 import MasterSetup
 import NIOPosix
 import Operations
+import Polling
 import Synchronization
 import System
 

@@ -7,6 +7,7 @@ import Health
 import Logging
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -21,7 +22,7 @@ extension PodExecutor {
     func keepTryingStarts() async {
         while true {
             let interval: Duration = startOutcome == .passed ? Self.usualInterval : Self.failedInterval
-            do { try await Task.sleep(for: interval) } catch { return }
+            do { try await Beat.sleep(atMost: interval) } catch { return }
             await tryStarts()
         }
     }

@@ -17,6 +17,7 @@ package final class PodExecutor: Sendable {
     let runtime: any ContainerRuntime
     let client: any ObjectClient
     let observer: RuntimeObserver
+    let pace: Mutex<PollPace> = Mutex(PollPace())
     package let volumes: PodVolumes
     /// The registered CSI drivers. `driverVolumes` manages their volumes.
     package let drivers: DriverRegistry
@@ -180,21 +181,36 @@ package final class PodExecutor: Sendable {
         return room
     }
 
-    /// Polls the runtime, and lets the probes know if that takes long. Only one poll may run at a time.
+    /// Returns the runtime's pods, which are those of the last poll while `pace` allows that. Only one poll may run at a
+    /// time.
     func poll() async throws(RuntimeError) -> [String: ObservedPod] {
-        prober.stalls.pollStarted(now: Clock.steady())
-        defer { prober.stalls.pollEnded(now: Clock.steady()) }
-        return try await observer.poll().mapValues { observed in
+        if pace.withLock({ $0.mustAsk(now: Clock.steady()) }) { try await askRuntime() }
+        return observer.pods.mapValues { observed in
             var pod = observed
             pod.hasLostAddress = pod.ips.contains(where: configuration.isAddressLost)
             return pod
         }
     }
 
+    /// Lets the probes and the metrics know how long the runtime takes, also if it does not answer.
+    private func askRuntime() async throws(RuntimeError) {
+        let began: Nanoseconds = Clock.steady()
+        prober.stalls.pollStarted(now: began)
+        pace.withLock { $0.recordAnswer(toPollOf: nil) }
+        defer {
+            prober.stalls.pollEnded(now: Clock.steady())
+            operationMetrics.recordPoll(since: began)
+        }
+        try await observer.poll()
+        pace.withLock { $0.recordAnswer(toPollOf: began) }
+    }
+
     /// Performs one action and returns its outcome.
     package func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         let startTime = StepStartTime()
+        pace.withLock { $0.beginAction() }
         let outcome = await perform(action, context)
+        pace.withLock { $0.end(action, now: Clock.steady()) }
         steps.record(outcome, context, startTime)
         starts.withLock { $0.note(outcome, isHostNetwork: context.spec.isHostNetwork) }
         operationMetrics.recordAction(action, since: startTime.steady)

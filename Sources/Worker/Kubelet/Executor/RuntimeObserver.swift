@@ -13,6 +13,7 @@ final class RuntimeObserver: Sendable {
     private let messages: TerminationMessages
 
     private struct Cache {
+        var pods: [String: ObservedPod] = [:]
         var containers: [String: ObservedContainer] = [:]
         /// The IP addresses of each sandbox, by its ID.
         var addresses: [String: [String]] = [:]
@@ -27,8 +28,10 @@ final class RuntimeObserver: Sendable {
         self.messages = messages
     }
 
-    /// All of this node's sandboxes and containers, by pod uid.
-    func poll() async throws(RuntimeError) -> [String: ObservedPod] {
+    /// All of this node's sandboxes and containers at the last successful poll, by pod uid.
+    var pods: [String: ObservedPod] { cache.withLock { $0.pods } }
+
+    func poll() async throws(RuntimeError) {
         let sandboxes = try await runtime.sandboxes().filter { $0.annotations[PodLabels.node] == nodeName }
         let containers = try await runtime.containers().filter { $0.annotations[PodLabels.node] == nodeName }
         var pods: [String: ObservedPod] = [:]
@@ -47,8 +50,8 @@ final class RuntimeObserver: Sendable {
         cache.withLock { cache in
             cache.containers = cache.containers.filter { containerIDs.contains($0.key) }
             cache.addresses = cache.addresses.filter { sandboxIDs.contains($0.key) }
+            cache.pods = pods
         }
-        return pods
     }
 
     private func addresses(of id: String) async throws(RuntimeError) -> [String] {

@@ -1,5 +1,6 @@
-// Remembers when the container runtime stood still, as seen by the poll of the pods that runs every second. A command
-// that timed out during a stall says nothing about its container. No I/O: the time is an argument.
+// Remembers when the container runtime stood still, as seen by the poll of the pods, which asks it every second while a
+// probe runs. A command that timed out during a stall says nothing about its container. No I/O: the time is an
+// argument.
 import Pods
 import Synchronization
 

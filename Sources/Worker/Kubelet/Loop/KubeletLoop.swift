@@ -7,6 +7,7 @@ import Logging
 import NodeHost
 import PodStorage
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -167,7 +168,7 @@ package final class KubeletLoop: Sendable {
         let ticker = Task { [sender, relistEvery] in
             while !Task.isCancelled {
                 sender.yield(.pollRequested)
-                do { try await Task.sleep(for: .nanoseconds(relistEvery)) } catch { return }
+                do { try await Beat.sleep(atMost: .nanoseconds(relistEvery)) } catch { return }
             }
         }
         defer {
@@ -287,14 +288,9 @@ package final class KubeletLoop: Sendable {
         state.polledAt = now
         let epochs = state.pods.epochs
         Task { [executor, sender] in
-            let startedAt = Clock.steady()
             do throws(RuntimeError) {
-                let seen = try await executor.poll()
-                executor.operationMetrics.recordPoll(since: startedAt)
-                await sender.deliver(.polled(seen, epochs: epochs))
+                await sender.deliver(.polled(try await executor.poll(), epochs: epochs))
             } catch {
-                // Alerts on slow polls must see those that have timed out.
-                executor.operationMetrics.recordPoll(since: startedAt)
                 await sender.deliver(.pollFailed(error.rpcDescription))
             }
         }

@@ -5,6 +5,7 @@ import Glibc
 import Logging
 import NodeHost
 import Pods
+import Polling
 import System
 
 package struct ManifestFolder: Sendable {
@@ -40,7 +41,7 @@ package struct ManifestFolder: Sendable {
                 }
                 lastError = "\(error)"
             }
-            do { try await Task.sleep(for: every) } catch { return }
+            do { try await Beat.sleep(atMost: every) } catch { return }
         }
     }
 

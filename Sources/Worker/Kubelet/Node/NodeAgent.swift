@@ -7,6 +7,7 @@ import Health
 import Logging
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -119,7 +120,7 @@ package final class NodeAgent: Sendable {
                 }
             }
             let isSteady = problem == nil && hasCIDR && reportedProblem == .some(nil)
-            do { try await Task.sleep(for: .nanoseconds(isSteady ? .second : retry.delay)) } catch { return }
+            do { try await Beat.sleep(atMost: .nanoseconds(isSteady ? .second : retry.delay)) } catch { return }
         }
     }
 

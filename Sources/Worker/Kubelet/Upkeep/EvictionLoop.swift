@@ -6,6 +6,7 @@ import Logging
 import NodeHost
 import PodStorage
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -41,7 +42,7 @@ final class EvictionLoop: Sendable {
     func run() async {
         while !Task.isCancelled {
             await check()
-            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
         }
     }
 

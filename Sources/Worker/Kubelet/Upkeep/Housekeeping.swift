@@ -6,6 +6,7 @@ import Logging
 import NodeHost
 import PodStorage
 import Pods
+import Polling
 import System
 
 package final class Housekeeping: Sendable {
@@ -32,7 +33,7 @@ package final class Housekeeping: Sendable {
     package func run() async {
         var round = 0
         while !Task.isCancelled {
-            do { try await Task.sleep(for: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
+            do { try await Beat.sleep(atMost: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
             round += 1
             _ = await loop.query { [executor] in executor.dropUnusedObjects($0) }
             await rotateLogs()

@@ -6,6 +6,7 @@ import CRI
 import Logging
 import NodeHost
 import Pods
+import Polling
 import System
 
 struct SpareImageKeeper: Sendable {
@@ -19,7 +20,7 @@ struct SpareImageKeeper: Sendable {
     func run() async {
         var schedule = SpareImageSchedule()
         while true {
-            do { try await Task.sleep(for: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
+            do { try await Beat.sleep(atMost: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
             let wanted: SpareImages = executor.spareImages
             for image in schedule.due(wanted, now: Clock.steady()) where !Task.isCancelled {
                 let outcome = await provide(image, bytes: wanted.sizes[image] ?? 0)

@@ -4,6 +4,7 @@
 import API
 import Logging
 import NodeHost
+import Polling
 
 package struct FirewallAgent {
     /// The interval between checks. They are repeated because reloading a firewall can remove rules.
@@ -50,7 +51,7 @@ package struct FirewallAgent {
                     states[i] = CheckState(lastLogged: text)
                 }
             }
-            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
         }
     }
 

@@ -3,6 +3,7 @@
 import API
 import DNSServer
 import Logging
+import Polling
 import System
 
 package struct NameServerWatch: Sendable {
@@ -22,7 +23,7 @@ package struct NameServerWatch: Sendable {
     package func run() async {
         var text = reload(ifChangedFrom: nil)
         while !Task.isCancelled {
-            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
             text = reload(ifChangedFrom: text)
         }
     }

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import NetBalancer
 import NetHTTP
+import Polling
 import System
 
 package struct MasterList: Sendable {
@@ -62,7 +63,7 @@ package struct MasterList: Sendable {
                     lastError = "\(error)"
                 }
             }
-            do { try await Task.sleep(for: Self.eagerInterval) } catch { return }
+            do { try await Beat.sleep(atMost: Self.eagerInterval) } catch { return }
         }
     }
 

@@ -10,6 +10,7 @@ import NIOCore
 import NetGRPC
 import NodeHost
 import Pods
+import Polling
 import Protobuf
 import Synchronization
 import System
@@ -108,7 +109,7 @@ package final class DriverRegistry: Sendable {
             startLimitUpdates()
             await announceAll()
             await claims.deleteStaleSlices()
-            do { try await Task.sleep(for: Self.checkInterval) } catch { break }
+            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { break }
         }
         let drivers = state.withLock { state in
             defer { state = State() }

@@ -5,6 +5,7 @@ import Health
 import Kubelet
 import NodeSetup
 import NodeTrials
+import Polling
 import System
 
 struct GuardTrial: Sendable {
@@ -20,7 +21,7 @@ struct GuardTrial: Sendable {
             streak.record(current != nil && current == lastGuard ? nil : TrialMiss(trouble))
             lastGuard = current
             board.record(.fencing, streak.outcome)
-            do { try await Task.sleep(for: .seconds(streak.isWavering ? 1 : 2)) } catch { return }
+            do { try await Beat.sleep(atMost: .seconds(streak.isWavering ? 1 : 2)) } catch { return }
         }
     }
 

@@ -8,6 +8,7 @@ import Glibc
 import Logging
 import NIOCore
 import NodeSetup
+import Polling
 import Synchronization
 import System
 
@@ -93,7 +94,7 @@ package actor ContainerdKeeper {
     /// Runs until the task is cancelled.
     package func run() async {
         while true {
-            do { try await Task.sleep(for: Self.tick) } catch { return }
+            do { try await Beat.sleep(atMost: Self.tick) } catch { return }
             if !exists() {
                 await act(on: .absent)
             } else if now >= askAt {

@@ -1,5 +1,5 @@
-// The moments at which a master's periodic tasks wake.
-import MasterSetup
+// The moments at which periodic tasks wake.
+import Polling
 import Testing
 
 @Suite struct BeatTests {
@@ -11,6 +11,11 @@ import Testing
             let end: Duration = Beat.last(within: .milliseconds(period), after: now)
             #expect(beats.contains(end) && end > now && end <= now + .milliseconds(period))
         }
+    }
+
+    @Test func `a period without a beat is slept whole`() {
+        #expect(Beat.last(within: .milliseconds(10), after: .milliseconds(700)) == .milliseconds(710))
+        #expect(Beat.last(within: .milliseconds(10), after: .milliseconds(500)) == .milliseconds(510))
     }
 
     @Test func `a loop with short rounds keeps its period`() {

@@ -1,4 +1,4 @@
-// The common clock of a master's periodic tasks. Waking an idle process costs more than most of their rounds, so they
+// The common clock of a process's periodic tasks. Waking an idle process costs more than most of their rounds, so they
 // all wake at the same two moments of each second.
 
 package enum Beat {
@@ -12,10 +12,10 @@ package enum Beat {
         try await Task.sleep(until: start + last(within: period, after: .now - start))
     }
 
-    /// The time of the last beat within `period`, which must not be shorter than the interval between beats. Times
-    /// count from the first beat.
+    /// The time of the last beat within `period`, or the end of a period that has no beat. Times count from the first
+    /// beat.
     package static func last(within period: Duration, after now: Duration) -> Duration {
-        precondition(period >= interval)
-        return interval * Int((now + period) / interval)
+        let beat: Duration = interval * Int((now + period) / interval)
+        return beat > now ? beat : now + period
     }
 }
