@@ -88,7 +88,7 @@ struct StoreOption: ParsableArguments {
 /// For a command that acts with the user's own rights.
 struct KubeconfigOptions: ParsableArguments {
     @Option(
-        help: "A kubeconfig, as kubectl reads it. [default: the cluster of this place, $KUBECONFIG or ~/.kube/config]")
+        help: "A kubeconfig, as kubectl reads it. [default: the local cluster, $KUBECONFIG or ~/.kube/config]")
     var kubeconfig: String?
     @Option(help: "A context of the kubeconfig. [default: its current one]") var context: String?
 
