@@ -18,12 +18,11 @@ extension APIServer {
     }
 
     private func dispatch(
-        _ original: Exchange, _ target: (resource: ResourceSchema, subresource: SubresourceSchema?)
+        _ exchange: Exchange, _ target: (resource: ResourceSchema, subresource: SubresourceSchema?)
     ) {
         if let proxy = target.subresource, proxy.name == "proxy" {
-            return respondProxy(original, target.resource, proxy)
+            return respondProxy(exchange, target.resource, proxy)
         }
-        var exchange = original
         exchange.warnings += Exchange.deprecationWarnings(target.resource)
         let isCollection: Bool = exchange.path.verb == "list" || exchange.path.verb == "watch"
         do {

@@ -82,12 +82,10 @@ extension APIServer {
         }
         let observer = RequestObserver(
             metrics, slowRequests, configuration.tracer.map { RequestSpan($0, request) })
-        let catalogue = catalogue.current
-        let renderer = Renderer(schema: catalogue.schema, now: { Timestamp.nowSeconds() })
-        var exchange = Exchange(
-            request: request, response: response, path: path,
+        let exchange = Exchange(
+            request, response, path: path,
             attributes: admitted?.attributes ?? Self.attributes(path, .anonymous, request), auditID: auditID,
-            observer: observer, renderer: renderer, catalogue: catalogue, responseBudget: accountLimits.answers)
+            observer: observer, catalogue: catalogue.current, responseBudget: accountLimits.answers)
         response.onClose { observer.responseClosed() }
         exchange.representation.isPretty = PrettyJSON.isWanted(by: request)
         exchange.audit = admitted?.audit
@@ -98,12 +96,11 @@ extension APIServer {
     }
 
     /// Screens the request, unless `admit` has done so before its body was read.
-    private func authorize(_ original: Exchange, then next: @escaping NextStage) {
-        if original.request.context is Admitted { return next(original) }
-        let response: HTTPResponseWriter = original.response
-        checkAccess(original.request, original.attributes, original.auditID, on: response.eventLoop) {
+    private func authorize(_ exchange: Exchange, then next: @escaping NextStage) {
+        if exchange.request.context is Admitted { return next(exchange) }
+        let response: HTTPResponseWriter = exchange.response
+        checkAccess(exchange.request, exchange.attributes, exchange.auditID, on: response.eventLoop) {
             [self] verdict, claim, audit in
-            var exchange = original
             exchange.audit = audit
             exchange.warnings = verdict.warnings
             if let refusal = verdict.refusal {
@@ -114,7 +111,7 @@ extension APIServer {
                 }
                 // Invalid credentials get a separate kind of audit event.
                 exchange.audit = nil
-                return audit.recordRefusal(refusal) { [exchange] in exchange.fail(refusal) }
+                return audit.recordRefusal(refusal) { exchange.fail(refusal) }
             }
             audit?.endOnClose(response)
             exchange.attributes = verdict.attributes
@@ -133,10 +130,9 @@ extension APIServer {
     }
 
     /// Passes a write's ID, times and audit trail on to its tasks and log lines.
-    private func enterWriteScope(_ original: Exchange, then next: (Exchange) -> Void) {
-        if ["get", "list", "watch", "head"].contains(original.path.verb) { return next(original) }
-        var exchange = original
-        exchange.times = WriteTimes(context: original.observer.span?.propagatedContext)
+    private func enterWriteScope(_ exchange: Exchange, then next: (Exchange) -> Void) {
+        if ["get", "list", "watch", "head"].contains(exchange.path.verb) { return next(exchange) }
+        exchange.times = WriteTimes(context: exchange.observer.span?.propagatedContext)
         RequestScope.$auditID.withValue(exchange.auditID) {
             RequestScope.$times.withValue(exchange.times) {
                 guard let audit = exchange.audit else { return next(exchange) }

@@ -28,25 +28,23 @@ extension APIServer {
         if let flowControl { takeSeat(exchange, flowControl, next) } else { next(exchange) }
     }
 
-    private func takeSeat(_ original: Exchange, _ flowControl: FlowControl, _ next: @escaping NextStage) {
-        let attributes = original.attributes
+    private func takeSeat(_ exchange: Exchange, _ flowControl: FlowControl, _ next: @escaping NextStage) {
+        let attributes = exchange.attributes
         // The matching FlowSchema with its priority level. `width` is the number of seats that the request needs.
         let route = flowControl.plan.route(for: attributes)
-        var exchange = original
         exchange.flowHeaders = route.headers
         let width = route.isExempt ? 1 : estimateSeats(exchange, max: { route.level.widthMax })
         // The fast path. `requestSeat` calls its closure only for a queued request, with nil if that gets no seat.
-        if let seat = route.level.takeFree(route, width: width) { return occupy(seat, &exchange, next) }
+        if let seat = route.level.takeFree(route, width: width) { return occupy(seat, exchange, next) }
         let began = ContinuousClock.now
         let result = route.level.requestSeat(route, width: width, attributes, on: exchange.response.eventLoop) {
-            [self, exchange] seat in
+            [self] seat in
             exchange.observer.waited(since: began)
             guard let seat else { return exchange.fail(AccountLimits.tooManyRequests) }
-            var exchange = exchange
-            occupy(seat, &exchange, next)
+            occupy(seat, exchange, next)
         }
         switch result {
-        case .seated(let seat): occupy(seat, &exchange, next)
+        case .seated(let seat): occupy(seat, exchange, next)
         case .refused: exchange.fail(AccountLimits.tooManyRequests)
         case .queued(let ticket):
             let level = route.level
@@ -56,7 +54,7 @@ extension APIServer {
         }
     }
 
-    private func occupy(_ seat: FlowSeat, _ exchange: inout Exchange, _ next: NextStage) {
+    private func occupy(_ seat: FlowSeat, _ exchange: Exchange, _ next: NextStage) {
         exchange.seat = seat
         // The response to a watch over WebSocket ends with the handshake, before the existing objects are sent.
         let (response, isWatch) = (exchange.response, exchange.attributes.verb == "watch")

@@ -17,18 +17,17 @@ extension APIServer {
     }
 
     /// The stage of `respond` that judges a request, and gives it the kinds that are served in that state.
-    func judge(_ original: Exchange, then next: @escaping NextStage) {
-        guard let claim = original.claim else { return original.fail(Status.unauthorized()) }
-        let need = StateNeed(original.path) { original.query($0) }
+    func judge(_ exchange: Exchange, then next: @escaping NextStage) {
+        guard let claim = exchange.claim else { return exchange.fail(Status.unauthorized()) }
+        let need = StateNeed(exchange.path) { exchange.query($0) }
         let (outcomes, began): (WriteOutcomes, Duration) = (objects.outcomes, WriteOutcomes.now)
         judge(
-            claim, original.attributes.user, need, original.audit, original.response,
-            onLeave: { outcomes.endEarly(original.attributes, .abandoned, began: began) }
+            claim, exchange.attributes.user, need, exchange.audit, exchange.response,
+            onLeave: { outcomes.endEarly(exchange.attributes, .abandoned, began: began) }
         ) { [self] result in
-            var exchange = original
             switch result {
             case .failure(let error):
-                if error.code >= 500 { outcomes.endEarly(original.attributes, .refused(error), began: began) }
+                if error.code >= 500 { outcomes.endEarly(exchange.attributes, .refused(error), began: began) }
                 return exchange.fail(error)
             case .success(let judged): (exchange.attributes.user, exchange.state) = (judged.user, judged.state)
             }
@@ -38,7 +37,7 @@ extension APIServer {
                 remoteAPIs.catchUp(with: view)
                 catalogue.catchUp(with: view)
                 exchange.catalogue = catalogue.current
-                exchange.renderer = Renderer(schema: exchange.schema, now: original.renderer.now)
+                exchange.renderer = Renderer(schema: exchange.schema, now: exchange.renderer.now)
             }
             next(exchange)
         }

@@ -40,16 +40,13 @@ extension APIServer {
         respondDocument(exchange, trimmed)
     }
 
-    private func respondDocument(_ original: Exchange, _ path: String) {
-        guard let json = document(at: path, original.catalogue.discovery) else {
-            if isVersioned(path, original.catalogue.discovery) { return original.fail(Status.unknownResource()) }
-            return original.text(404, "404 page not found\n")
+    private func respondDocument(_ exchange: Exchange, _ path: String) {
+        guard let json = document(at: path, exchange.catalogue.discovery) else {
+            if isVersioned(path, exchange.catalogue.discovery) { return exchange.fail(Status.unknownResource()) }
+            return exchange.text(404, "404 page not found\n")
         }
-        var exchange = original
         do {
-            exchange.representation = try Representation.negotiate(
-                accept: exchange.request.header("accept"), allowsForms: false)
-            exchange.representation.isPretty = original.representation.isPretty
+            try exchange.negotiateDocument(accept: exchange.request.header("accept"))
             exchange.json(200, json)
         } catch {
             exchange.fail(Refusals.notAcceptable(error))
@@ -98,10 +95,9 @@ extension APIServer {
     }
 
     /// The first supported clause of Accept decides: aggregated v2, v2beta1, or the legacy lists.
-    private func respondDiscovery(_ original: Exchange, _ root: String) {
-        var exchange = original
-        let discovery = original.catalogue.discovery
-        let accept = original.request.header("accept") ?? ""
+    private func respondDiscovery(_ exchange: Exchange, _ root: String) {
+        let discovery = exchange.catalogue.discovery
+        let accept = exchange.request.header("accept") ?? ""
         for clause in MediaType.clauses(accept) where clause.type == "application/json" {
             guard clause.parameters["as"] == "APIGroupDiscoveryList", clause.parameters["g"] == "apidiscovery.k8s.io",
                 let version = clause.parameters["v"], let body = discovery.document(root, version)
@@ -111,15 +107,14 @@ extension APIServer {
             }
             let headers = [("etag", discovery.etag), ("vary", "Accept"), ("cache-control", "public")]
             let type = "application/json;g=apidiscovery.k8s.io;v=\(version);as=APIGroupDiscoveryList"
-            if original.request.header("if-none-match") == discovery.etag {
-                return original.send(304, type, ByteBuffer(), more: headers)
+            if exchange.request.header("if-none-match") == discovery.etag {
+                return exchange.send(304, type, ByteBuffer(), more: headers)
             }
-            return original.send(200, type, body, more: headers)
+            return exchange.send(200, type, body, more: headers)
         }
         do {
-            exchange.representation = try Representation.negotiate(accept: accept, allowsForms: false)
-            exchange.representation.isPretty = original.representation.isPretty
-            exchange.json(200, root == "/apis" ? discovery.groupList() : legacyVersions(original))
+            try exchange.negotiateDocument(accept: accept)
+            exchange.json(200, root == "/apis" ? discovery.groupList() : legacyVersions(exchange))
         } catch {
             exchange.fail(Refusals.notAcceptable(error))
         }

@@ -21,13 +21,8 @@ extension APIServer {
             throw Status.internalError(
                 "admission webhooks and policies cannot change the options of \(subresource.name)")
         }
-        var admitted: Exchange = exchange
-        admitted.warnings += outcome.warnings
-        do throws(StatusError) { try await connect(admitted) } catch {
-            var failure: StatusError = error
-            failure.warnings += outcome.warnings
-            throw failure
-        }
+        exchange.warnings += outcome.warnings
+        try await connect(exchange)
     }
 }
 

@@ -6,8 +6,9 @@ import NIOHTTP1
 import NetHTTP
 import Objects
 
-/// A request with the results of its parsing and checks.
-struct Exchange: Sendable {
+/// A request with the results of its parsing and checks. It is one object, because a value would copy dozens of
+/// references at each stage. Unchecked: only one stage has the request at a time, and changes it before it passes it on.
+final class Exchange: @unchecked Sendable {
     let request: HTTPRequest
     let response: HTTPResponseWriter
     let path: RequestPath
@@ -36,8 +37,17 @@ struct Exchange: Sendable {
     var times: WriteTimes?
     /// The headers that say how API Priority and Fairness classified the request.
     var flowHeaders: [(String, String)] = []
-    /// Whether the response is an error after which the request certainly had no effect, so that a retry is safe.
-    var isUnexecuted = false
+
+    init(
+        _ request: HTTPRequest, _ response: HTTPResponseWriter, path: RequestPath, attributes: RequestAttributes,
+        auditID: String, observer: RequestObserver, catalogue: Catalogue, responseBudget: FairBudget
+    ) {
+        (self.request, self.response, self.path, self.attributes) = (request, response, path, attributes)
+        (self.auditID, self.observer, self.catalogue, self.responseBudget) = (
+            auditID, observer, catalogue, responseBudget
+        )
+        renderer = Renderer(schema: catalogue.schema, now: { Timestamp.nowSeconds() })
+    }
 
     var schema: SchemaTable { catalogue.schema }
     /// The part of each object that the rows of a Table include (`includeObject`).
@@ -52,6 +62,13 @@ struct Exchange: Sendable {
     var audited: AuditedRequest { AuditedRequest(request: request, attributes: attributes, schema: schema) }
 
     func query(_ name: String) -> String? { request.query(name) }
+
+    /// Chooses the encoding of a document that has no other forms. Only the query decides whether it is indented.
+    func negotiateDocument(accept: String?) throws(Representation.Refusal) {
+        let isPretty: Bool = representation.isPretty
+        representation = try Representation.negotiate(accept: accept, allowsForms: false)
+        representation.isPretty = isPretty
+    }
 
     /// The headers of every response, followed by `more`. 299 is the warning code that Kubernetes uses.
     func headers(_ contentType: String, warnings: [String] = [], more: [(String, String)] = []) -> [(String, String)] {
@@ -76,9 +93,12 @@ struct Exchange: Sendable {
         return out + "\""
     }
 
-    /// Answers with bytes.
+    /// Answers with bytes. `isUnexecuted` marks an error after which the request certainly had no effect, so that a retry
+    /// is safe.
     func send(
-        _ status: Int, _ contentType: String, _ body: ByteBuffer, warnings: [String] = [], more: [(String, String)] = []
+        _ status: Int, _ contentType: String, _ body: ByteBuffer, warnings: [String] = [],
+        more: [(String, String)] = [],
+        isUnexecuted: Bool = false
     ) {
         let size = body.readableBytes
         if size > AccountLimits.smallAnswerBytes {
@@ -120,11 +140,13 @@ struct Exchange: Sendable {
     }
 
     /// Responds with any JSON value, such as a discovery document or a Status, in the negotiated encoding.
-    func json(_ status: Int, _ json: JSON, warnings: [String] = [], more: [(String, String)] = []) {
+    func json(
+        _ status: Int, _ json: JSON, warnings: [String] = [], more: [(String, String)] = [], isUnexecuted: Bool = false
+    ) {
         if let audit, json.kind == "Status" { audit.record(status: json) }
         let (body, encoding) = renderer.bytes(
             json, Representation(encoding: representation.encoding, isPretty: representation.isPretty))
-        send(status, encoding.contentType, body, warnings: warnings, more: more)
+        send(status, encoding.contentType, body, warnings: warnings, more: more, isUnexecuted: isUnexecuted)
     }
 
     /// Responds with an API object in the requested form: the object itself, a Table or only its metadata.
@@ -143,10 +165,9 @@ struct Exchange: Sendable {
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
             more.append(("retry-after", "\(seconds)"))
         }
-        var failed = self
         // A request with several writes counts as executed once one of them is committed.
-        failed.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
-        failed.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
+        let isUnexecuted: Bool = error.isUnexecuted && times?.marks.committed == nil
+        json(error.code, error.status, warnings: warnings + error.warnings, more: more, isUnexecuted: isUnexecuted)
     }
 }
 
