@@ -29,7 +29,9 @@ import Testing
     }
 
     @Test func `an exit or an action is followed by ten seconds of polls`() {
-        var (exited, acted) = (quiet(), quiet())
+        var (exited, acted, cleaned) = (quiet(), quiet(), quiet())
+        cleaned.noteChange(now: .seconds(35))
+        #expect(asked(&cleaned, 35..<60) == Array(35...45) + [55])
         exited.note(.event, now: .seconds(35))
         acted.beginAction()
         acted.end(.stopSandbox(id: "a"), now: .seconds(35))

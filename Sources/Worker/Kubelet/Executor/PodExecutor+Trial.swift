@@ -81,6 +81,7 @@ extension PodExecutor {
         let outcome: PodOutcome = await runSandbox(0, context)
         // It logs its own failures, and the kubelet's loop removes a sandbox that remains.
         _ = await cleanUp(context)
+        pace.withLock { $0.noteChange(now: Clock.steady()) }
         guard case .sandboxFailed(let message) = outcome else { return nil }
         return "a sandbox cannot be started: \(message)"
     }

@@ -1,6 +1,6 @@
-// Decides whether a poll must ask the container runtime, or may repeat the last answer. Containers change only by the
-// kubelet's actions and by exits, which containerd reports. So a node on which neither happens asks rarely. No I/O: the
-// time is an argument.
+// Decides whether a poll must ask the container runtime, or may repeat the last answer. Nearly every change is an action
+// of the kubelet or an exit, which containerd reports. So a node on which neither happens asks rarely, and sees any
+// other change up to `quietTime` late. No I/O: the time is an argument.
 import CRI
 import Pods
 
@@ -26,6 +26,9 @@ package struct PollPace: Sendable {
     package mutating func note(_ notice: RuntimeEvents.Notice, now: Nanoseconds) {
         (isSubscribed, changedAt) = (notice != .ended, now)
     }
+
+    /// For a change that the kubelet makes outside a pod's actions.
+    package mutating func noteChange(now: Nanoseconds) { changedAt = now }
 
     package mutating func beginAction() { runningActions += 1 }
 

@@ -120,7 +120,9 @@ package final class NodeAgent: Sendable {
                 }
             }
             let isSteady = problem == nil && hasCIDR && reportedProblem == .some(nil)
-            do { try await Beat.sleep(atMost: .nanoseconds(isSteady ? .second : retry.delay)) } catch { return }
+            do {
+                try await isSteady ? Beat.sleep(atMost: .seconds(1)) : Task.sleep(for: .nanoseconds(retry.delay))
+            } catch { return }
         }
     }
 

@@ -57,6 +57,7 @@ final class EvictionLoop: Sendable {
                 // Asking first tells a removal from a container that was gone already.
                 guard await executor.observeContainer(container.id, "") != nil else { continue }
                 let outcome: PodOutcome = await executor.removeContainer(container.name, container.id, life.spec)
+                executor.pace.withLock { $0.noteChange(now: Clock.steady()) }
                 if case .containerRemoved = outcome { hasRemovedAny = true }
             }
         }
