@@ -205,6 +205,16 @@ struct FaultMatrixTests {
         #expect(observer.watch(Scene(), seconds: 1) == .ok)
     }
 
+    @Test func `a node that restarts before it is missed is down until its pods are ready`() {
+        var (observer, scene) = (Observer(), Scene())
+        observer.watch(scene, seconds: 5)
+        scene.setVital("restartedNodes", ["w1"], on: "m1")
+        #expect(observer.watch(scene, seconds: 1) == .ok)
+        observer.watch(scene, seconds: 3)
+        #expect(observer.verdict.labels == ["node-down w1"])
+        #expect(observer.watch(Scene(), seconds: 1) == .ok)
+    }
+
     @Test func `an unconfirmed node is a finding only if all masters were away`() {
         var (observer, scene) = (Observer(), Scene())
         scene.setVital("unconfirmedNodes", ["w1"], on: "m1")

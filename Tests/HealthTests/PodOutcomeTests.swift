@@ -75,4 +75,11 @@ struct PodOutcomeTests {
         }
         #expect(areReturning == [false, true, true, false])
     }
+
+    @Test(arguments: [(nil, false), (0, true), (14, true), (15, false), (-3, true), (-3600, false)] as [(Int?, Bool)])
+    func `a node has restarted if it has just lost a container of an unready pod`(age: Int?, hasRestarted: Bool) {
+        var pod = PodOutcomes.Pod("a/b", on: "w1")
+        pod.lossAge = age.map { .seconds($0) }
+        #expect(watch(seconds: 0, isLeader: false) { _ in [pod] }.restartedNodes == (hasRestarted ? ["w1"] : []))
+    }
 }

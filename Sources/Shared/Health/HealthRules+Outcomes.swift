@@ -58,7 +58,8 @@ extension HealthRules {
         }
     }
 
-    /// A node that has returned gives no finding, but its earlier one lasts until its pods are ready.
+    /// A node that has returned gives no finding, but its earlier one lasts until its pods are ready. One that has lost
+    /// its containers was down, even if it returned before it was missed.
     private func pods(_ outcomes: MasterOutcomes, besides unready: Set<String>) -> [Symptom] {
         let remedy: String =
             "mend the other findings; kubectl describe nodes shows the taints and cordons; remove those that are not meant"
@@ -67,9 +68,14 @@ extension HealthRules {
             let remedy: String = "mend what its log names: \(remedies.log(.worker, name: node))"
             found.append(Symptom(.nodeStartsNoPods, node, text, remedy: remedy))
         }
-        for node in outcomes.unconfirmedNodes where !isOneLook && haveMastersJustReturned && !unready.contains(node) {
+        let unconfirmed: [String] = haveMastersJustReturned ? outcomes.unconfirmedNodes : []
+        for node in unconfirmed where !isOneLook && !unready.contains(node) {
             let text: String = "all masters were away, and it has not yet shown that its pods run"
             found.append(Symptom(.nodeNotReady, node, text, remedy: "wait", patience: .zero))
+        }
+        for node in outcomes.restartedNodes where !isOneLook && !unready.contains(node) && !unconfirmed.contains(node) {
+            let text: String = "it has restarted, and its pods are not ready yet"
+            found.append(Symptom(.nodeDown, node, text, remedy: "wait", patience: .seconds(2)))
         }
         for node in outcomes.returningNodes where !isOneLook && !unready.contains(node) {
             found.append(

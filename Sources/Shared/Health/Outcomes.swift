@@ -41,6 +41,8 @@ package struct MasterOutcomes: Hashable, Sendable {
     package var stalledNodes: [String: String] = [:]
     /// These nodes are or were just away, and have pods that are not ready.
     package var returningNodes: [String] = []
+    /// These nodes have just lost their containers, as in a reboot, and those pods are not ready again.
+    package var restartedNodes: [String] = []
     /// See `UnconfirmedNodes`.
     package var unconfirmedNodes: [String] = []
     /// The leader has found these nodes lost, and their Nodes do not say so.
@@ -68,6 +70,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         waitingPod = vitals["waitingPod"]?.string
         stalledNodes = vitals["stalledNodes"]?.stringMap ?? [:]
         returningNodes = vitals["returningNodes"]?.elements.compactMap(\.string) ?? []
+        restartedNodes = vitals["restartedNodes"]?.elements.compactMap(\.string) ?? []
         unconfirmedNodes = vitals["unconfirmedNodes"]?.elements.compactMap(\.string) ?? []
         missedNodes = vitals["missedNodes"]?.elements.compactMap(\.string) ?? []
         (othersServe, arePodsLate) = (vitals["othersServe"] == true, vitals["arePodsLate"] == true)
@@ -86,7 +89,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         if !stalledNodes.isEmpty { vitals["stalledNodes"] = JSON(stalledNodes) }
         let lists: [(field: String, nodes: [String])] = [
             ("returningNodes", returningNodes), ("missedNodes", missedNodes), ("unheardNodes", unheardNodes),
-            ("muteNodes", muteNodes), ("unconfirmedNodes", unconfirmedNodes)
+            ("muteNodes", muteNodes), ("unconfirmedNodes", unconfirmedNodes), ("restartedNodes", restartedNodes)
         ]
         for (field, nodes) in lists where !nodes.isEmpty { vitals[field] = .array(nodes.map { .string($0) }) }
         if !reserves.isEmpty { vitals["reserves"] = .array(reserves) }

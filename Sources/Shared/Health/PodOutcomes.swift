@@ -26,6 +26,8 @@ package struct PodOutcomes: Sendable {
         package var isUnattended: Bool = false
         /// nil if the pod waits on purpose, or if they were not read.
         package var tolerations: [Toleration]? = []
+        /// How long it has been unready because a container vanished. It is negative if its node's clock is ahead.
+        package var lossAge: Duration?
 
         package init(_ key: String, on node: String = "") { (self.key, self.node) = (key, node) }
     }
@@ -50,6 +52,8 @@ package struct PodOutcomes: Sendable {
         for node in nodes where !node.isReady { awayAt[node.name] = now }
         awayAt = awayAt.filter { now - $0.value < Self.returnTime }
         outcomes.returningNodes = Set(pods.map(\.node)).filter { awayAt[$0] != nil }.sorted()
+        let lost: [Pod] = pods.filter { $0.lossAge.map { max($0, .zero - $0) < Self.returnTime } ?? false }
+        outcomes.restartedNodes = Set(lost.map(\.node)).sorted()
         let ready: [Node] = isLeader ? nodes.filter(\.isReady) : []
         let servers: Set<String> = Set(ready.filter(\.isWorker).map(\.name) + (ready.isEmpty ? [] : [""]))
         let earlier = exchange(&queues, with: [:])

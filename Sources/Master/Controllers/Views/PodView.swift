@@ -68,6 +68,8 @@ package final class PodView: Sendable {
     let scheduledAt: Int64
     /// The highest restart count of any container.
     package let restarts: Int64
+    /// When the pod became unready, if a container has vanished, as in a reboot, and it has not been ready since.
+    package let lostAt: Int64?
     /// The pod's IP addresses, at most one for each family.
     package let addresses: [String]
     /// The pod's `spec.hostNetwork`.
@@ -132,6 +134,7 @@ package final class PodView: Sendable {
         let scheduledCondition = status["conditions"]?.elements.first { $0["type"]?.string == "PodScheduled" }
         scheduledAt = Timestamp.milliseconds(scheduledCondition?["lastTransitionTime"]?.string ?? "") ?? json.createdAt
         restarts = (status["containerStatuses"]?.elements ?? []).reduce(0) { max($0, $1["restartCount"]?.int ?? 0) }
+        lostAt = !isReady && Self.hasLostContainer(status, unreadySince: readySince) ? readySince : nil
         addresses = Self.addresses(status)
         isOnHostNetwork = spec["hostNetwork"]?.bool ?? false
         isMirror = json["metadata", "annotations", "kubernetes.io/config.mirror"] != nil
@@ -184,6 +187,15 @@ package final class PodView: Sendable {
             mark["reason"] != "TerminationByKubelet"
         else { return nil }
         return Timestamp.milliseconds(mark["lastTransitionTime"]?.string ?? "") ?? 0
+    }
+
+    /// A runtime gives the reason `Unknown` to a container whose end it has not seen.
+    private static func hasLostContainer(_ status: JSON, unreadySince: Int64) -> Bool {
+        (status["containerStatuses"]?.elements ?? []).contains { container in
+            let end: JSON? = container["state", "terminated"] ?? container["lastState", "terminated"]
+            let start: Int64? = container["state", "running", "startedAt"]?.string.flatMap(Timestamp.milliseconds)
+            return end?["reason"] == "Unknown" && (start ?? .max) >= unreadySince
+        }
     }
 
     private static func affinityNode(_ spec: JSON) -> String {

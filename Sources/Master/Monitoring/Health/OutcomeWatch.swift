@@ -120,6 +120,7 @@ package final class OutcomeWatch: Sendable {
         var (pods, found) = (hasStoodStill ? PodWatch() : state.withLock { $0.pods }, MasterOutcomes())
         pods.round(controllers, view, now: WriteOutcomes.now, into: &found)
         found.returningNodes = Array(found.returningNodes.prefix(Self.itemsMax))
+        found.restartedNodes = Array(found.restartedNodes.prefix(Self.itemsMax))
         found.unconfirmedNodes = Array(unconfirmedNodes(occupied).prefix(Self.itemsMax))
         let low: String? = reserves.low.own
         let gone: [String] = state.withLock { Array($0.probedAt.keys) }.filter {

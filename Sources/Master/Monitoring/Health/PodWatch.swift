@@ -22,6 +22,7 @@ struct PodWatch: Sendable {
             var pod = PodOutcomes.Pod(cached.key, on: cached.nodeName)
             pod.isPending = cached.phase == "Pending"
             pod.isUnattended = pod.isPending && cached.readyStatus.isEmpty
+            pod.lossAge = cached.lostAt.map { .seconds(Timestamp.nowSeconds() - Double($0) / 1000) }
             pods.append(pod)
         }
         // The others are not read, but the scheduler works as long as one of them leaves.
