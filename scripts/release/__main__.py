@@ -1,6 +1,6 @@
 """Runs every test target of the Makefile in the current folder on the release build, and prints a table.
 
-On a clean checkout of the same commit, it goes on where the last call has stopped. `make test-release` calls it.
+On a clean checkout of the same sources, it goes on where the last call has stopped. `make test-release` calls it.
 """
 
 import argparse
@@ -69,19 +69,19 @@ def attempt(run: plan.Run, record: Record, environment: dict[str, str]) -> None:
     stem = re.sub(r"[^\w=]+", "-", run.name)
     log = RESULTS / f"{stem}-{len(earlier) + 1}.log"
     print(f"{run.name}: running, see {log}")
-    began = time.monotonic()
+    began, tree = time.monotonic(), commands.clean_commit()
     has_passed = commands.passes(run, log, environment)
     seconds = time.monotonic() - began
-    if record.commit and commands.clean_commit() != record.commit:
+    if record.commit and (commands.clean_commit(), commands.sources_commit()) != (tree, record.commit):
         raise Refusal(f"the tree has changed during {run.name}, whose result does not count: see git status")
-    record.attempts[run.name] = [*earlier, Attempt(has_passed, seconds, commands.program_digest(), str(log))]
+    record.attempts[run.name] = [*earlier, Attempt(has_passed, seconds, commands.program_digest(), str(log), tree)]
     record.save(RECORD)
     print(f"{run.name}: {'passed' if has_passed else 'FAILED'} in {duration(seconds)}")
 
 
 def test(options: argparse.Namespace) -> int:
     makefile = Path("Makefile").read_text(encoding="utf-8")
-    commit = commands.clean_commit()
+    commit = commands.sources_commit()
     seed = random.randrange(10**6, 10**9) if options.seed is None else options.seed
     record = resumed(RECORD, commit, options.seed) or Record(commit, seed)
     runs = [*plan.target_runs(makefile, record.seed), plan.conformance_run(suite(options))]
@@ -89,6 +89,8 @@ def test(options: argparse.Namespace) -> int:
     if any(run.needs_cluster for run in pending) and Path(".tern").exists():
         raise Refusal("this clone has a development cluster, whose data the tests would remove: run make down first")
     environment = plan.environment(dict(os.environ), makefile)
+    if commit:
+        environment["MAKEFLAGS"] = commands.stamp_flags(commit)
     begin(record)
     try:
         if pending:

@@ -9,19 +9,31 @@ from pathlib import Path
 from .plan import Run, make
 
 PROGRAM = Path(".build/release/tern")
+SOURCES = ["Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md"]
 COMMAND_SECONDS_MAX = 12 * 3600
 CLEAN_UP_SECONDS_MAX = 120
+
+
+def git(*words: str) -> str:
+    return subprocess.run(["git", *words], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
 def clean_commit() -> str | None:
     """The commit of this tree; None if the tree has changes, or is no clone."""
     if not Path(".git").exists():
         return None
-
-    def git(*words: str) -> str:
-        return subprocess.run(["git", *words], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
-
     return None if git("--no-optional-locks", "status", "--porcelain") else git("rev-parse", "HEAD")
+
+
+def sources_commit() -> str | None:
+    """The last commit of a clean tree that changes the programs or their packages."""
+    return clean_commit() and (git("rev-list", "-1", "HEAD", "--", *SOURCES) or None)
+
+
+def stamp_flags(commit: str) -> str:
+    """The MAKEFLAGS with which a later commit of the same sources builds the very program of this one."""
+    seconds = git("log", "-1", "--no-show-signature", "--format=%ct", commit)
+    return rf" -- TERN_BUILD={commit}\ {seconds}\ clean"
 
 
 def program_digest() -> str:

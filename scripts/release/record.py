@@ -1,4 +1,4 @@
-"""The results of `make test-release` for one commit, the file that keeps them between calls, and their table."""
+"""The results of `make test-release` for one state of the sources, the file that keeps them between calls, and their table."""
 
 import json
 from dataclasses import asdict, dataclass, field
@@ -16,11 +16,12 @@ class Attempt:
     seconds: float
     program: str  # the start of the release program's SHA-256 after the run
     log: str
+    tree: str | None = None  # the commit that was checked out, whose tests may be later than the sources
 
 
 @dataclass
 class Record:
-    commit: str | None  # None: the tree is not a clean checkout, so no later call goes on with these results
+    commit: str | None  # of the sources; None: the tree is no clean checkout, so no later call goes on with it
     seed: int
     attempts: dict[str, list[Attempt]] = field(default_factory=dict)  # by the name of the run
 
@@ -58,19 +59,22 @@ def duration(seconds: float) -> str:
     return f"{minutes // 60}:{minutes % 60:02}:{rest:02}"
 
 
-def row(run: Run, attempts: list[Attempt]) -> list[str]:
+def row(run: Run, record: Record) -> list[str]:
+    attempts = record.attempts.get(run.name, [])
     if not attempts:
         return [run.name, "not run", "", "", run.obstacle or ""]
     last = attempts[-1]
     # A later pass does not hide a failure.
     logs = [attempt.log for attempt in attempts if not attempt.has_passed]
-    note = f"{'failed before: ' if last.has_passed else ''}see {' '.join(logs)}" if logs else ""
+    notes = [f"{'failed before: ' if last.has_passed else ''}see {' '.join(logs)}"] if logs else []
+    if last.tree and last.tree != record.commit:
+        notes.insert(0, f"tests of {last.tree[:8]}")
     program = OWN_BUILDS.get(run.target, last.program)
-    return [run.name, "passed" if last.has_passed else "FAILED", duration(last.seconds), program, note]
+    return [run.name, "passed" if last.has_passed else "FAILED", duration(last.seconds), program, "; ".join(notes)]
 
 
 def table(runs: list[Run], record: Record) -> str:
-    rows = [["TARGET", "RESULT", "TIME", "PROGRAM", ""], *(row(run, record.attempts.get(run.name, [])) for run in runs)]
+    rows = [["TARGET", "RESULT", "TIME", "PROGRAM", ""], *(row(run, record) for run in runs)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     lines = ["  ".join(cell.ljust(width) for cell, width in zip(cells, widths, strict=True)).rstrip() for cells in rows]
     passed, failed = sum(map(record.has_passed, runs)), sum(map(record.has_failed, runs))

@@ -20,7 +20,7 @@ call = @echo $@ $(RELEASE) $(SEED) $(FILTER) $(WHAT) >>.build/calls; \
     [ ! -e .build/do-$@ ] || sh .build/do-$@; [ ! -e .build/fail-$@ ]
 build:
 \t$(call)
-\t@mkdir -p .build/release && echo program >.build/release/tern
+\t@mkdir -p .build/release && echo '$(TERN_BUILD)' >.build/release/tern
 up:
 \t@mkdir -p .tern/log && echo 'PATH=$$PWD/.build:$$PATH KUBECONFIG=config' >.tern/env && echo line >.tern/log/m1.log
 \t$(call)
@@ -45,6 +45,7 @@ class FakeTargets(unittest.TestCase):
         (self.folder / ".build").mkdir()
         self.write("Makefile", MAKEFILE)
         self.write(".gitignore", ".build\n.tern\n")
+        self.write("Package.swift")
         self.git("init", "-q")
         self.commit()
 
@@ -121,13 +122,26 @@ class FakeTargets(unittest.TestCase):
         self.release(status=1)
         self.assertEqual(self.calls(), ["build 1", "up 1", "chaos 1 7", "down 1", "fuzz 1", "test-one 1"])
 
-    def test_another_commit_or_seed_begins_anew(self) -> None:
+    def test_other_sources_or_another_seed_begin_anew(self) -> None:
         self.release("--seed", "6")
         self.release("--seed", "7")
         self.assertEqual(self.calls(), EVERY_CALL)
+        self.write("Package.swift", "changed")
         self.commit()
         self.assertNotIn("SEED=7:", self.release())
         self.assertEqual(len(self.calls()), len(EVERY_CALL))
+
+    def test_a_commit_that_mends_a_test_keeps_the_results_and_the_program(self) -> None:
+        failure = self.write(".build/fail-fuzz")
+        self.release("--seed", "7", status=1)
+        program = (self.folder / ".build/release/tern").read_text(encoding="utf-8")
+        self.assertRegex(program, r"^[0-9a-f]{40} \d+ clean$")
+        failure.unlink()
+        self.write("a test")
+        self.commit()
+        self.assertRegex(self.release(), r"\nfuzz +passed .* tests of [0-9a-f]{8}; failed before")
+        self.assertEqual(self.calls(), ["build 1", "fuzz 1"])
+        self.assertEqual((self.folder / ".build/release/tern").read_text(encoding="utf-8"), program)
 
     def test_a_tree_with_changes_neither_takes_nor_leaves_results(self) -> None:
         self.release("--seed", "7")
