@@ -77,7 +77,7 @@ on one systemd-run --quiet --unit=drill tern drill --yes
 is_frozen() { for each in one two three; do on $each ps -C tern -o state=; done | grep T; }
 eventually 90 is_frozen
 on one systemctl kill --signal=KILL drill
-eventually 30 refused 'another drill' on two tern drill --yes
+eventually 30 refused "holds the cluster's turn: tern drill on one" on two tern drill --yes
 eventually 150 is_clean
 on two sh -c 'echo TERN_MASTER_OPTIONS=--no-drills >>/etc/tern/master.env; systemctl restart tern-master'
 eventually 30 refused 'two runs with --no-drills' on one tern drill --yes
