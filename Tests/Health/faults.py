@@ -50,6 +50,12 @@ def row(seconds: int = 30, programs: tuple[str, ...] = ()) -> Callable:
     return register
 
 
+def copy(cluster: Cluster, source: Path, target: Path) -> None:
+    """The copy is synced, because the next cut of the power would otherwise empty its files."""
+    cluster.run("cp", "-aT", source, target)
+    cluster.run("sync", target, *target.rglob("*"))
+
+
 @contextmanager
 def own_disk(cluster: Cluster, master: str) -> Iterator[Path]:
     """Moves a master's store to a small file system, so that no fault strikes the machine's own disk."""
@@ -57,9 +63,9 @@ def own_disk(cluster: Cluster, master: str) -> Iterator[Path]:
     cluster.run("truncate", "--size=2G", image)
     cluster.run("mkfs.ext4", "-q", "-F", "-m", "0", image)
     with killed(cluster, master):
-        cluster.run("cp", "-a", store, aside)
+        copy(cluster, store, aside)
         cluster.run("mount", "-o", "loop", image, store)
-        cluster.run("cp", "-a", f"{aside}/.", store)
+        copy(cluster, aside, store)
         shutil.rmtree(aside)
     try:
         if not os.path.ismount(store):
@@ -70,7 +76,7 @@ def own_disk(cluster: Cluster, master: str) -> Iterator[Path]:
         wait_for("the master works without a restart", cluster.works)
     finally:
         with killed(cluster, master):
-            cluster.run("cp", "-a", store, aside)
+            copy(cluster, store, aside)
             cluster.run("umount", store)
             shutil.rmtree(store)
             shutil.rmtree(aside / "lost+found")
