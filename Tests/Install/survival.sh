@@ -72,13 +72,15 @@ for name in $others; do
 done
 eventually 60 on one tern doctor
 
-step "a drill that is killed while the leader is frozen leaves nothing"
+step "a drill that is killed while the leader is frozen leaves nothing but its turn"
 on one systemd-run --quiet --unit=drill tern drill --yes
 is_frozen() { for each in one two three; do on $each ps -C tern -o state=; done | grep T; }
 eventually 90 is_frozen
 on one systemctl kill --signal=KILL drill
 eventually 30 refused "holds the cluster's turn: tern drill on one" on two tern drill --yes
 eventually 150 is_clean
+eventually 60 refused '-> tern turn release' on one tern doctor
+on one tern turn release
 on two sh -c 'echo TERN_MASTER_OPTIONS=--no-drills >>/etc/tern/master.env; systemctl restart tern-master'
 eventually 30 refused 'two runs with --no-drills' on one tern drill --yes
 on two sh -c 'sed -i /=--no-drills/d /etc/tern/master.env; systemctl restart tern-master'
