@@ -28,6 +28,7 @@ struct PathBlameTests {
 
     @Test mutating func `the first report about a drained node blames it, before it reports itself`() {
         scene.set(NodeTrial.occupancy, "False", on: "w3")
+        scene.nodes["w3"]?["spec"] = ["unschedulable": true]
         #expect(verdict.level == .ok)
         miss(["w3"], from: "w1")
         #expect(verdict.labels == ["pod-network-unreachable w3"] && verdict.level == .atRisk)
@@ -40,6 +41,14 @@ struct PathBlameTests {
         miss(["w1"], from: "w2")
         #expect(verdict.labels == ["pod-network-unreachable w1", "pod-network-unreachable w2"])
         #expect(verdict.level == .failing)
+    }
+
+    @Test mutating func `a node that is merely empty does not take the blame from the other end`() {
+        scene.set(NodeTrial.occupancy, "False", on: "w1")
+        miss(["w2"], from: "w1")
+        miss(["w1"], from: "w2")
+        #expect(verdict.labels == ["pod-network-unreachable w1", "pod-network-unreachable w2"])
+        #expect(verdict.level == .atRisk)
     }
 
     @Test mutating func `a dead node explains why others miss it`() {

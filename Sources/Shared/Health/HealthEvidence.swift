@@ -97,11 +97,14 @@ package struct NodeEvidence: Hashable, Sendable {
     package var isUnreported: Bool
     /// It is empty or drained, so no pod suffers from a fault of its paths.
     package var isVacant: Bool
+    /// It is vacant and cordoned, so somebody probably works on it.
+    package var isDrained: Bool
 
     package init(_ node: JSON) {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
         (name, isUnreported) = (node.name, FenceReport.isAwaited(node))
         isVacant = NodeTrial.condition(NodeTrial.occupancy, in: node)?["status"]?.string == "False"
+        isDrained = isVacant && node["spec", "unschedulable"] == true
         readiness = Self.readiness(conditions.first { $0["type"]?.string == "Ready" }, of: node)
         pressures = Self.pressureTypes.filter { type in
             conditions.contains { $0["type"]?.string == type && $0["status"]?.string == "True" }

@@ -38,7 +38,7 @@ extension HealthRules {
         }
     }
 
-    /// Of the two ends of a path, the one that has trouble with more nodes is to blame, and else the one without pods.
+    /// Of the two ends of a path, the one that has trouble with more nodes is to blame, and else a drained one.
     private func symptoms(of trial: NodeTrial, _ misses: [Miss], _ nodes: [String: NodeEvidence]) -> [Symptom] {
         var partners: [String: Set<String>] = [:]
         for miss in misses {
@@ -46,7 +46,9 @@ extension HealthRules {
             partners[miss.target, default: []].insert(miss.observer)
         }
         func isVacant(_ name: String) -> Bool { nodes[name]?.isVacant == true }
-        func guilt(_ name: String) -> (Int, Int) { (partners[name]?.count ?? 0, isVacant(name) ? 1 : 0) }
+        func guilt(_ name: String) -> (Int, Int) {
+            (partners[name]?.count ?? 0, nodes[name]?.isDrained == true ? 1 : 0)
+        }
         let byCulprit: [String: [Miss]] = Dictionary(grouping: misses) {
             trial == .nodePorts || guilt($0.target) > guilt($0.observer) ? $0.target : $0.observer
         }
