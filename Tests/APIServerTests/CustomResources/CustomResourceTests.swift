@@ -58,6 +58,23 @@ import Testing
         #expect(changed.status == 200, "\(changed.body)")
     }
 
+    @Test func `every body of a custom resource must name its kind and version`() async throws {
+        let server = try await TestServer()
+        let loops = server.startLoops()
+        try await Self.define(server, Self.definition(Self.plain, version: ["subresources": ["status": [:]]]))
+        let made = try server.json("POST", Self.objects, body: Self.widget("a", [:])).body
+        for (field, words) in [("kind", "Object 'Kind' is missing"), ("apiVersion", "API version in the data ()")] {
+            var body = made
+            body[field] = nil
+            for (method, path) in [("POST", ""), ("PUT", "/a"), ("PUT", "/a/status")] {
+                let answer = try server.json(method, Self.objects + path, body: body)
+                #expect(answer.status == 400 && answer.body["message"]?.string?.contains(words) == true, "\(path)")
+            }
+        }
+        loops.stop()
+        await server.stop()
+    }
+
     @Test func `an object that is older than its definition gets new defaults and loses fields on read`() async throws {
         let server = try await TestServer()
         let loops = server.startLoops()

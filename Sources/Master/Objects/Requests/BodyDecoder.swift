@@ -60,9 +60,23 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// Parses a body without checking it against a schema. `expected` is the kind that the URL names.
+    /// Parses a body without checking it against a schema. `expected` is the kind that the URL names. Only the body of a
+    /// built-in kind may leave its kind and version to the URL.
     package func parse(
         _ body: ByteBuffer, contentType: String?, expected: GroupVersionKind? = nil
+    ) throws(StatusError) -> Raw {
+        let raw: Raw = try read(body, contentType: contentType, expected: expected)
+        guard case .object = raw.tree, raw.tree.kind.isEmpty || raw.tree.apiVersion.isEmpty, let expected,
+            schema.resource(kind: expected)?.custom != nil
+        else { return raw }
+        guard raw.tree.kind.isEmpty else { throw Self.wrongVersion("", expected) }
+        let bytes = Array(body.readableBytesView)
+        let text = String(decoding: bytes.prefix(Self.echoedBytesMax), as: UTF8.self)
+        throw Status.unrecognized(wanted: expected.kind, "Object 'Kind' is missing in '\(text)'", body: bytes)
+    }
+
+    private func read(
+        _ body: ByteBuffer, contentType: String?, expected: GroupVersionKind?
     ) throws(StatusError) -> Raw {
         let wanted = expected?.kind ?? ""
         let bytes = Array(body.readableBytesView)
@@ -101,11 +115,6 @@ package struct BodyDecoder: Sendable {
         let raw = try parse(body, contentType: contentType, expected: kind)
         guard case .object = raw.tree else {
             throw Status.notAnObject(wanted: kind.kind, raw.tree, body: Array(body.readableBytesView))
-        }
-        if raw.tree.kind.isEmpty && schema.resource(kind: kind)?.custom != nil {
-            let bytes = Array(body.readableBytesView)
-            let text = String(decoding: bytes.prefix(Self.echoedBytesMax), as: UTF8.self)
-            throw Status.unrecognized(wanted: kind.kind, "Object 'Kind' is missing in '\(text)'", body: bytes)
         }
         return try check(raw.tree, as: kind, others: others, duplicateKeys: raw.duplicateKeys)
     }
@@ -149,9 +158,7 @@ package struct BodyDecoder: Sendable {
         _ input: JSON, as kind: GroupVersionKind, _ custom: CustomKind, _ duplicateKeys: DuplicateKeys
     ) throws(StatusError) -> Decoded {
         if !input.apiVersion.isEmpty && input.apiVersion != kind.apiVersion {
-            throw Status.badRequest(
-                "the API version in the data (\(input.apiVersion)) does not match the expected API version "
-                    + "(\(kind.apiVersion))")
+            throw Self.wrongVersion(input.apiVersion, kind)
         }
         if !input.kind.isEmpty && input.kind != kind.kind {
             var issues = Issues()
@@ -212,6 +219,11 @@ package struct BodyDecoder: Sendable {
         return object
     }
 
+    private static func wrongVersion(_ actual: String, _ kind: GroupVersionKind) -> StatusError {
+        Status.badRequest(
+            "the API version in the data (\(actual)) does not match the expected API version (\(kind.apiVersion))")
+    }
+
     private func wrongKind(_ actualKind: GroupVersionKind, _ kind: GroupVersionKind) -> StatusError {
         if schema.type(of: actualKind) == nil {
             return Status.cannotHandle(
@@ -219,12 +231,7 @@ package struct BodyDecoder: Sendable {
                 "no kind \(Go.quote(actualKind.kind)) is registered for version \(Go.quote(actualKind.apiVersion)) "
                     + "in scheme \"pkg/api/legacyscheme/scheme.go:30\"")
         }
-        if actualKind.kind == kind.kind {
-            return Status.badRequest(
-                "the API version in the data (\(actualKind.apiVersion)) does not match the expected API version "
-                    + "(\(kind.apiVersion))"
-            )
-        }
+        if actualKind.kind == kind.kind { return Self.wrongVersion(actualKind.apiVersion, kind) }
         return Status.cannotHandle(
             actualKind, as: kind.kind,
             "converting (\(actualKind.version).\(actualKind.kind)) to (\(kind.goPackage).\(kind.kind)): "
