@@ -107,6 +107,23 @@ struct JoinClusterTests {
         await cluster.stop()
     }
 
+    @Test func `the name of a deleted node is free under the next leader too`() async throws {
+        let cluster = try await LoopsCluster(authority: try authority())
+        try await cluster.makeToken("abcdef")
+        #expect(try await cluster.ask(for: "four", token: "abcdef") == nil)
+        try await cluster.join("four")
+        try await cluster.until("the node has taken the name over from its request") {
+            try await cluster.client.list(.certificateSigningRequests, namespace: nil, ListOptions()).items
+                .allSatisfy { $0.annotations["tern.local/registered"] == "true" }
+        }
+        cluster.kill("four")
+        try await cluster.client.delete(.nodes, namespace: nil, name: "four", DeleteOptions())
+        try await cluster.deactivate()
+        cluster.activate()
+        try await cluster.until("the name is free") { try await cluster.ask(for: "four", token: "abcdef") == nil }
+        await cluster.stop()
+    }
+
     @Test func `a token makes no more nodes than it is for, and none of a master`() async throws {
         let cluster = try await LoopsCluster(authority: try authority())
         try await cluster.makeToken("single", TokenLimits(uses: 1))

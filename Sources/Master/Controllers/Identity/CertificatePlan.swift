@@ -191,6 +191,9 @@ struct CertificateController: Sendable {
         case nil: break
         }
         guard CertificatePlan.needsSignature(request) else {
+            if let joiningNodeName, let result = await joins.handOver(request, to: joiningNodeName, leader) {
+                return result
+            }
             // Recheck a pending request regularly, because the requested address may become free.
             let recheck = CertificatePlan.isPending(request) ? Self.recheckMilliseconds : .max
             return ReconcileResult(requeueAfter: min(remaining + 1000, recheck))

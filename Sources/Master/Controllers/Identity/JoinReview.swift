@@ -10,6 +10,9 @@ struct JoinReview: Sendable {
     private static let retryMilliseconds: Int64 = 1000
     /// The interval between checks of a request that waits for an administrator.
     private static let pendingMilliseconds: Int64 = 60_000
+    /// Marks an issued request whose Node has registered. That Node holds the name from then on, and frees it when it
+    /// is deleted.
+    private static let registeredAnnotation: String = "tern.local/registered"
 
     let caches: Caches
     /// The last heartbeat of each node.
@@ -94,14 +97,33 @@ struct JoinReview: Sendable {
         }
     }
 
+    /// Ends the reservation of an issued request for the node `name` once that node has registered, so that no later
+    /// leader takes it up again. Returns nil if the request reserves nothing.
+    func handOver(_ request: JSON, to name: String, _ leader: ActingLeader) async -> ReconcileResult? {
+        let now = leader.now()
+        guard Self.reservesName(request, now: now) else { return nil }
+        guard let node = caches.nodes.get(name), node.createdAt >= request.createdAt, liveness(node, now) != nil else {
+            return ReconcileResult(requeueAfter: Self.retryMilliseconds)
+        }
+        names.withLock { $0.forget(request: request.uid) }
+        var marked = request
+        marked["metadata", "annotations", Self.registeredAnnotation] = "true"
+        return await leader.perform([.update(.certificateSigningRequests, marked)])
+    }
+
+    private static func reservesName(_ request: JSON, now: Int64) -> Bool {
+        request.condition("Approved") != nil && now &- request.createdAt < KnownNode.reservationMilliseconds
+            && request.annotations[registeredAnnotation] == nil
+    }
+
     /// Loads the certificates that earlier leaders issued.
     private func loadEarlierGrants(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError)
     {
         if names.withLock({ $0.hasLoadedEarlierGrants }) { return }
-        let since = leader.now() &- KnownNode.reservationMilliseconds
+        let now = leader.now()
         let all = try await leader.client.list(.certificateSigningRequests, namespace: nil, ListOptions()).items
         let grants = all.compactMap { request -> (node: String, grant: GrantedNames.Grant)? in
-            guard request.createdAt > since, request.condition("Approved") != nil,
+            guard Self.reservesName(request, now: now),
                 let identity = authority.inspect(request["spec", "request"]?.string ?? ""),
                 let node = CertificatePlan.joiningNode(request, identity)
             else { return nil }

@@ -77,7 +77,7 @@ package struct GrantedNames: Sendable {
 
     /// Frees the name of a deleted node.
     package mutating func forget(node: String) { grants[node] = nil }
-    /// Frees the name that a deleted certificate request was granted.
+    /// Frees the name of a certificate request that was deleted, or whose Node has registered.
     package mutating func forget(request uid: String) { grants = grants.filter { $0.value.uid != uid } }
 }
 
