@@ -150,10 +150,13 @@ try_refusals() {
     | refused 'has not signed' kubectl create --raw /api/v1/nodes/gray/proxy/tern/machine/order -f -
   kubectl run single --image=example.com/hello:1 --overrides '{"spec": {"nodeName": "gray", "terminationGracePeriodSeconds": 1}}'
   refused 'default/single' on red tern remove gray --yes
-  kubectl create poddisruptionbudget hello --selector app=hello --min-available 1
+  # A replica is replaced before it is evicted, so only the pod without an owner meets its budget at once.
+  kubectl create poddisruptionbudget hello --selector app=hello --min-available 2
+  kubectl create poddisruptionbudget single --selector run=single --min-available 1
+  kubectl wait pod single --for=condition=Ready --timeout=60s
   refused 'disruption budget' on red tern remove gray --yes --accept-data-loss --timeout 3s
   [ -z "$(kubectl get node gray -o 'jsonpath={.spec.unschedulable}')" ] || fail "gray stays cordoned"
-  kubectl delete poddisruptionbudget hello
+  kubectl delete poddisruptionbudget/hello poddisruptionbudget/single pod/single
 }
 
 try_removals() {
@@ -197,7 +200,6 @@ try_replacements() {
 
   step "a lost worker is replaced"
   power_off gray
-  kubectl delete csr --all >/dev/null   # a certificate reserves its name for five minutes
   replace gray blue
   has "blue gray" "blue green red"
   [ "$(kubectl get nodes -l rack=7 -o name | wc -l)" = 2 ] || fail "a label is lost"
