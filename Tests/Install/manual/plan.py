@@ -332,7 +332,7 @@ def by_hand() -> list[Step]:
         page("kubectl create configmap", own={"kubectl": kubectl}),
         Holds("openssl s_client -connect 10.99.0.2:6443 </dev/null | openssl x509 -noout -text | grep api.example.com"),
         page("tern snapshot save backup.db --endpoint https://10.0.0.1:2379 --pki-dir /var/lib/tern/pki"),
-        Own(f"cp backup.db /shared; date -u +%FT%TZ >/shared/now; {kubectl} create configmap wrong"),
+        Own(f"mv backup.db /shared; date -u +%FT%TZ >/shared/now; {kubectl} create configmap wrong"),
         Own(END_TYPED, on=MASTERS),
         *(
             page("mv /var", 2, on=name, own={"backup.db --name m1": f"/shared/backup.db --name {name}"} | RESTORE_TIME)
@@ -375,7 +375,7 @@ def store() -> list[Step]:
         *(member(name, number, "/var/lib/tern/kv") for number, name in enumerate("abc", 1)),
         Holds(f"{etcdctl} put kept yes"),
         page("tern snapshot save backup.db ...", 2, own=dots),
-        Own(f"cp backup.db /shared; date -u +%FT%TZ >/shared/now; {etcdctl} put kept no"),
+        Own(f"mv backup.db /shared; date -u +%FT%TZ >/shared/now; {etcdctl} put kept no"),
         Own(END_TYPED, on=MASTERS),
         *(
             page("tern snapshot restore backup.db", on=f"m{number}", own={
