@@ -1,4 +1,4 @@
-"""The results of `make test-release` for one state of the sources, the file that keeps them between calls, and their table."""
+"""The results of `make test-release` for one state of the sources, the file that keeps them, and their table."""
 
 import json
 from dataclasses import asdict, dataclass, field
