@@ -262,8 +262,14 @@ private enum Requests {
             store.replica, EtcdConfiguration(clusterID: 1), host: "127.0.0.1", port: 0, tls: nil, group: group,
             logger: store.replica.configuration.logger)
         let port = try #require(try await server.start().first)
-        let channel = GRPCChannel(target: .tcp(host: "127.0.0.1", port: port, tls: nil), group: group)
+        let target = GRPCTarget.tcp(host: "127.0.0.1", port: port, tls: nil)
+        var channel = GRPCChannel(target: target, group: group)
         for seed in seeds(count: 1_000) {
+            // A long run would pass the limit of one connection on the rate of reset streams.
+            if seed % 10_000 == 0 {
+                await channel.close()
+                channel = GRPCChannel(target: target, group: group)
+            }
             var mutator = Mutator(seed: UInt64(seed))
             let method = Self.methods[seed % Self.methods.count]
             let call = try await channel.open("/\(method)", timeout: .seconds(20))
