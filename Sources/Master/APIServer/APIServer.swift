@@ -193,6 +193,9 @@ package final class APIServer: HTTPService {
     /// Ends the watches of clients evenly within `period`, but no slower than 200 a second, as kube-apiserver does.
     package func endWatches(within period: TimeAmount) async { await feed.dismissClients(within: period) }
 
+    /// Ends the commands over SPDY with an error, and returns whether there was one.
+    package func failCommands() -> Bool { kubelets?.commands.fail() ?? false }
+
     /// Starts a graceful shutdown: `/readyz` fails and watches end, but requests in flight are answered.
     package func drain() {
         announceShutdown()

@@ -14,6 +14,8 @@ package final class PlannedStop: Sendable {
     private static let quickRequest: TimeAmount = .milliseconds(100)
     /// Like `grace`, for the shared address. It ends before new clients repeat their first packet.
     private static let addressGrace: TimeAmount = .milliseconds(550)
+    /// The error of a command gets this long to pass a balancer.
+    private static let lastWordsTime: Duration = .milliseconds(200)
 
     private let settings: StopSettings
     private let isRefusing: Atomic<Bool> = Atomic(false)
@@ -39,7 +41,11 @@ package final class PlannedStop: Sendable {
         let delayEnd = ContinuousClock.now + .nanoseconds(settings.delay.nanoseconds)
         server.announceShutdown()
         await leave()
-        do { try await Task.sleep(until: delayEnd) } catch { return await http.stop(grace: .zero) }
+        do {
+            try await Task.sleep(until: delayEnd)
+            // The delay is for a balancer, which may cut every connection once the port closes.
+            if settings.delay > .zero, server.failCommands() { try await Task.sleep(for: Self.lastWordsTime) }
+        } catch { return await http.stop(grace: .zero) }
         let requestsEnd = NIODeadline.now() + StopSettings.requestWait
         isRefusing.store(settings.sendsRetryAfter, ordering: .relaxed)
         // Connections through the shared address break when it moves, so their requests must be answered before.

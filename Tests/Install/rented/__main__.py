@@ -2,7 +2,9 @@
 
 import argparse
 import json
+import os
 import shutil
+import subprocess
 import time
 from collections.abc import Callable
 from itertools import permutations
@@ -15,7 +17,7 @@ from Harness import Failure
 from Harness.commands import run
 from Harness.machines import together
 from Harness.program import exit_with, ignore_signals
-from machines import SHARED, Machine
+from machines import SHARED, TAG, Machine
 from servers import Servers, server
 
 MASTER_FLAGS: str = "--encrypt-pod-traffic --shutdown-delay-duration 5s"
@@ -75,6 +77,30 @@ def capture(servers: Servers) -> None:
         raise Failure(f"a pod's payload is readable between {sorted(readable)}")
 
 
+def stop(servers: Servers) -> None:
+    """A command over SPDY must not look like a success when its master stops behind haproxy."""
+    run("sh", "Tests/Install/image.sh", servers.folder / "hello.tar")
+    servers.load_image(servers.folder / "hello.tar")
+    servers.kubectl("run idle --image=example.com/hello:1")
+    servers.kubectl("wait pod/idle --for=condition=Ready --timeout=120s")
+    words = ["ip", "netns", "exec", TAG, "kubectl", f"--kubeconfig={servers.kubeconfig}"]
+    words += [f"--cache-dir={servers.folder}/cache", "exec", "idle", "--", "/bin/busybox", "sh", "-c"]
+    with subprocess.Popen(
+        [*words, "echo begun; /bin/busybox sleep 600"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        env=os.environ | {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "false"},
+    ) as command:
+        try:
+            if not command.stdout or command.stdout.readline() != "begun\n":
+                raise Failure("the command has not begun")
+            work.set_masters(servers)
+            said = command.communicate(timeout=30)[0]
+        finally:
+            command.kill()
+    if command.returncode == 0 or "was lost" not in said:
+        raise Failure(f"the command that was cut ends with {command.returncode}: {said}")
+    servers.kubectl("delete pod/idle --now")
+
+
 def workload(servers: Servers) -> None:
     try:
         servers.workload.start()
@@ -117,6 +143,7 @@ PHASES: dict[str, Callable[[Servers], None]] = {
     "ansible": ansible,
     "cloud-init": cloud_init,
     "capture": capture,
+    "stop": stop,
     "drill": drill,
     "workload": workload,
     "reinstall": reinstall,

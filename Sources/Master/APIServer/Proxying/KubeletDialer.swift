@@ -11,6 +11,7 @@ import Synchronization
 
 struct KubeletDialer: Sendable {
     let http: HTTPClient
+    let commands: RunningCommands = RunningCommands()
     private let access: KubeletAccess
 
     init(_ access: KubeletAccess, group: any EventLoopGroup, logger: Logger) {
@@ -126,6 +127,7 @@ struct KubeletDialer: Sendable {
         let failure =
             version.hasSuffix(RemoteCommandProtocol.v1.rawValue)
             ? RemoteCommandBridge.cutOutcome(in: RemoteCommandProtocol(rawValue: version) ?? .v1) : nil
+        if failure != nil { commands.add(kubelet) }
         exchange.response.join(kubelet, status: 101, headers: responseHeaders, commandFailure: failure)
     }
 
