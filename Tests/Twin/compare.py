@@ -129,7 +129,12 @@ def _statuses(ours: JSON, theirs: JSON) -> list[Difference]:
     found += nodes(Aspect.CAUSES, rest(ours), rest(theirs), "")
     if _causes(ours) or _causes(theirs):
         return found or _sets(Aspect.MESSAGE, each(ours, "message"), each(theirs, "message"))
-    return found + _sets(Aspect.MESSAGE, *[status.get("message", "").split("\n") for status in (ours, theirs)])
+    return found + _sets(Aspect.MESSAGE, _lines(ours), _lines(theirs))
+
+
+def _lines(status: JSON) -> list[str]:
+    """A message may end with the request's body, which has each server's own revision and order of members."""
+    return re.sub(r"(?s)(Object 'Kind' is missing in )'.*", r"\1<the body>", status.get("message", "")).split("\n")
 
 
 def _sets(aspect: Aspect, ours: list[str], theirs: list[str]) -> list[Difference]:
