@@ -118,7 +118,7 @@ struct MasterService: HTTPService {
             return server.record(request, response) {
                 // The node would save an outdated list of masters.
                 if let outage = replica.outage { return WaitingService.respond(to: request, response, outage.reason) }
-                sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.settingsHeaders())
+                sendJSON(response, 200, withKeys(settings), more: heartbeats.rebalancer.settingsHeaders())
             }
         }
         if request.path == "/tern/status", request.query(HealthWatch.roundParameter) != nil, Self.isFromMaster(request)
@@ -170,7 +170,10 @@ struct MasterService: HTTPService {
             } catch { sendJSON(response, error.code, error.status) }
         case ("GET", Dashboard.writesPath):
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
-        case ("GET", ClusterSettings.path): sendJSON(response, 200, settingsJSON)
+        case ("GET", ClusterSettings.path):
+            var shared = settings
+            shared.share(configuration.machine.ownFlags)
+            sendJSON(response, 200, withKeys(shared))
         case ("GET", KeyService.path):
             var (status, body) = keys.report()
             (body["name"], body["startedAt"]) = (.string(configuration.name), .string(startedAt))
@@ -235,8 +238,8 @@ struct MasterService: HTTPService {
         return settings
     }
 
-    /// The cluster settings for nodes, including the keys that they must trust and use from now on.
-    private var settingsJSON: JSON {
+    /// The cluster settings, including the keys that nodes must trust and use from now on.
+    private func withKeys(_ settings: ClusterSettings) -> JSON {
         var json = settings.tree
         json[NodeKeys.authorities] = .string(authorityPEM)
         json[NodeKeys.tokenKey] = .string(keys.keysInUse[.serviceAccounts]?.signer ?? "")

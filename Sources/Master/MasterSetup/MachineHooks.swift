@@ -12,6 +12,8 @@ package struct MachineHooks: Sendable {
     package var isDevelopmentHost: Bool = false
     /// The flags with which the process was started.
     package var flags: MachineConfig = MachineConfig()
+    /// Those of them that do not come from `tern config`.
+    package var ownFlags: MachineConfig = MachineConfig()
     /// A directory in memory that is emptied when the master ends.
     package var runtimeDirectory: String?
     /// Whether the machine has an address now; nil if that is unknown.

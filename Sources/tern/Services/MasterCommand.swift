@@ -258,6 +258,7 @@ package struct MasterCommand: AsyncParsableCommand {
             [cut = configuration.machine.cut] in cut.begin(seconds: $0)
         }
         configuration.machine.flags = try MachineConfig(arguments: RunningConfig.arguments)
+        configuration.machine.ownFlags = try MachineConfig(arguments: RunningConfig.ownArguments)
         configuration.machine.isDevelopmentHost = getenv("TERN_DEVELOPMENT") != nil
         configuration.machine.runtimeDirectory = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) }
         configuration.machine.hasAddress = { address in

@@ -39,6 +39,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var loadBalancerAddresses = ""
     /// The port on which every master serves etcd's client API.
     package var storePort: String = "2379"
+    /// The other flags of the answering master's own command line that all masters should share. Nodes do not get them.
+    package private(set) var furtherFlags: MachineConfig = MachineConfig()
 
     package init() {}
 
@@ -75,12 +77,26 @@ package struct ClusterSettings: Hashable, Sendable {
         "tracing-endpoint", "tracing-sampling-ratio"
     ]
 
+    /// Those of a master's flags that all masters should share, and that no field holds. An empty value is the default.
+    private static func further(among given: MachineConfig) -> [MachineConfig.Flag] {
+        let known = ownMasterFlagNames.union(flagFields.map(\.0))
+        return given.flags.filter { !known.contains($0.name) && $0.value?.isEmpty != true }
+    }
+
+    /// Offers a master's own flags to the masters that join.
+    package mutating func share(_ own: MachineConfig) { furtherFlags.flags = Self.further(among: own) }
+
+    /// The further flags for a joining master, without those of which `given` has its own value.
+    package func furtherFlags(beside given: [String]) -> [String] {
+        let names = Set(given.filter { $0.hasPrefix("--") }.map(MachineConfig.name))
+        return furtherFlags.flags.filter { !names.contains($0.name) }.map(\.argument)
+    }
+
     /// The flags that all masters should share, each with its value. These settings replace the flags that they come
     /// from, because a joining master spells out their defaults. A path may differ, so only its presence counts.
     package func sharedFlags(beside given: MachineConfig) -> [String: String] {
-        let known = Self.ownMasterFlagNames.union(Self.flagFields.map(\.0))
         var flags: [String: String] = [:]
-        for flag in given.flags where !known.contains(flag.name) {
+        for flag in Self.further(among: given) {
             flags["--\(flag.name)", default: ""] += flag.value?.hasPrefix("/") == true ? "/" : flag.argument
         }
         for (name, path) in Self.flagFields where self[keyPath: path] != ClusterSettings()[keyPath: path] {
@@ -93,13 +109,18 @@ package struct ClusterSettings: Hashable, Sendable {
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []
         for (name, path) in Self.flagFields { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }
+        furtherFlags.flags = (tree["args"]?.elements ?? []).map {
+            MachineConfig.Flag(spelling: $0["name"]?.string ?? "", value: $0["value"]?.string)
+        }
     }
 
     package var tree: JSON {
         let flags = Self.flagFields.map { JSONObject.Member(key: $0, value: .string(self[keyPath: $1])) }
-        return [
+        var tree: JSON = [
             "masters": .array(masters.map { .string($0) }), "flags": .object(JSONObject(uniqueMembers: flags))
         ]
+        if !furtherFlags.flags.isEmpty { tree["args"] = furtherFlags.tree["items"] }
+        return tree
     }
 
     /// Flags of `tern master` that differ from the defaults.

@@ -28,10 +28,10 @@ package struct MachineConfig: Hashable, Sendable {
 
     package init() {}
 
-    /// Reads `--name value`, `--name=value` and `--name`.
+    /// Reads `--name value`, `--name=value` and `--name`. The value of `--worker-options` looks like flags itself.
     package init(arguments: [String]) throws(ConfigError) {
         for word in arguments {
-            if word.starts(with: #/--[a-z]/#) {
+            if word.starts(with: #/--[a-z]/#), flags.last?.argument != "--worker-options" {
                 let parts: [Substring] = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                 flags.append(Flag(spelling: String(parts[0]), value: parts.dropFirst().first.map(String.init)))
             } else if let last = flags.indices.last, flags[last].value == nil {

@@ -18,8 +18,14 @@ package struct ServiceFlags: Hashable, Sendable {
 
     /// For a service that only systemd starts.
     package init(_ role: Role, escaping flags: [String]) {
-        self.init(role, flags: flags)
-        escapable = Set(flags.filter(Self.needsEscapes))
+        self.init(role, flags: [])
+        append(escaping: flags)
+    }
+
+    /// Adds flags that may have any character.
+    package mutating func append(escaping words: [String]) {
+        flags += words
+        escapable.formUnion(words.filter(Self.needsEscapes))
     }
 
     package init(_ role: Role, flags: [String]) {
@@ -96,7 +102,7 @@ package struct ServiceFlags: Hashable, Sendable {
     }
 
     /// The operator's own flags, which the service passes after the generated ones.
-    private var options: [String] {
+    package var options: [String] {
         let settings = SettingsFile(otherLines.joined(separator: "\n"))
         return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "")
     }

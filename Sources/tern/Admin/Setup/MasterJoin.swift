@@ -89,7 +89,7 @@ struct MasterJoin {
         // Asked before this master runs, since then it might hold the address itself.
         let sharedServer: String? = try await APIAddress.server(
             try await connection.controlPlaneNames(), port: "\(servers[0].port)", identity: identity, seconds: 3)
-        let settings = try await registerMember(connection, previousSettings)
+        let settings = try await registerMember(connection)
         await connection.client.shutdown()
         // A repeated command only starts the master once the join is recorded, so the kubeconfig comes first.
         if let sharedServer {
@@ -145,7 +145,7 @@ struct MasterJoin {
         try await connection.requirePresentKeys(
             in: folder, ownAddress: address, remedy: "Nothing was changed. \(Self.newCommandAdvice)")
         let members = try await connection.members(), settings = try await connection.settings()
-        _ = try checkedFlags(members, settings, try await connection.config(of: .master, name, identity: folder))
+        _ = try checkedSettings(members, settings, try await connection.config(of: .master, name, identity: folder))
         guard removesFormerMember, let former = members.first(where: { $0.name == name && $0.host != address }) else {
             return
         }
@@ -245,11 +245,8 @@ struct MasterJoin {
         try KeyFiles(identityFiles).write(folder)
     }
 
-    /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. Of
-    /// `previousSettings`, the lines other than the flags are kept.
-    private func registerMember(
-        _ connection: ClusterConnection, _ previousSettings: ServiceFlags?
-    ) async throws -> ServiceFlags {
+    /// Adds this machine as a member unless it already is one, then writes and returns the master's settings.
+    private func registerMember(_ connection: ClusterConnection) async throws -> ServiceFlags {
         let members = try await connection.members()
         if let other = members.first(where: { $0.name == name && $0.host != address }) {
             throw CommandFailure("a master \(name) exists at \(other.host): choose another --name")
@@ -259,6 +256,7 @@ struct MasterJoin {
         try await connection.requireNodeNameAvailable(name, for: address)
         let cluster = try await connection.settings()
         let kept: MachineConfig = try await connection.config(of: .master, name, identity: identity)
+        let settings = try checkedSettings(members, cluster, kept)
         try ConfigFolder(dataDirectory: machine.dataDir).install(kept)
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
             try await StoreClient.withAnyMaster(
@@ -267,16 +265,15 @@ struct MasterJoin {
                 try await $0.addMember(peerURL: "https://\(address.bracketed):\(Self.peerPort)")
             }
         }
-        var settings = previousSettings ?? ServiceFlags(.master, flags: [])
-        settings.flags = try checkedFlags(members, cluster, kept)
         try machine.write(settings)
         return settings
     }
 
-    /// The flags of this master's service. Throws if the master or its settings file would not take them.
-    private func checkedFlags(
+    /// The settings of this master's service, with the operator's lines of the former ones. Throws if the master or its
+    /// settings file would not take them.
+    private func checkedSettings(
         _ members: [StoreMember], _ cluster: ClusterSettings, _ kept: MachineConfig
-    ) throws -> [String] {
+    ) throws -> ServiceFlags {
         // A member without a name was added but has not started yet.
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
         let initialCluster =
@@ -287,10 +284,25 @@ struct MasterJoin {
             "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
             initialCluster.joined(separator: ","), "--initial-cluster-state", "existing"
         ]
-        let all: [String] = ownFlags + kept.omitted(from: cluster.masterFlags) + flags
-        try check.require(.master, kept.arguments(beside: all) { $1 } + all)
-        _ = try ServiceFlags(.master, flags: all).text()
-        return all
+        var settings = try machine.settings(.master) ?? ServiceFlags(.master, flags: [])
+        let inherited = kept.omitted(from: cluster.furtherFlags(beside: flags + settings.options))
+        try requireFiles(of: inherited)
+        settings.flags = ownFlags + kept.omitted(from: cluster.masterFlags)
+        settings.append(escaping: inherited)
+        settings.flags += flags
+        try check.require(.master, kept.arguments(beside: settings.arguments) { $1 } + settings.arguments)
+        _ = try settings.text()
+        return settings
+    }
+
+    /// A master without the others' files would admit, authorize or audit in another way than they do.
+    private func requireFiles(of inherited: [String]) throws {
+        let fetched = (SealedIdentity.files + SealedIdentity.optionalFiles).map { "\(identity)/\($0)" }
+        let missing = SettingsFiles.named(by: inherited).filter { !fetched.contains($0) && !Files.exists($0) }
+        guard !missing.isEmpty else { return }
+        throw CommandFailure(
+            "the masters' flags name files that this machine lacks: \(missing.joined(separator: ", ")). "
+                + "Copy them and any files that they name from a master to the same paths, and repeat this command")
     }
 
     private func start(_ settings: ServiceFlags) async throws {

@@ -19,7 +19,7 @@ package struct RunningConfig: Sendable {
     private var stage: Stage = .kept
 
     /// The service's own arguments, with those of a KubeletConfiguration.
-    static var ownArguments: [String] { shared.withLock { $0.ownArguments } }
+    package static var ownArguments: [String] { shared.withLock { $0.ownArguments } }
 
     /// All arguments with which the service has started.
     package static var arguments: [String] {
