@@ -1,5 +1,6 @@
 // A master that joins takes the flags that the other masters have in their own files.
 import Operations
+import System
 import TestSupport
 import Testing
 
@@ -42,7 +43,7 @@ struct InheritedFlagTests {
         _ = Shell.run("mv \(policy) \(policy).away")
         let refusal = cluster.follow(join, on: 2)
         #expect(refusal.contains("this machine lacks: \(policy)"), "\(refusal)")
-        #expect(Shell.run("ls \(cluster.folder)/2/etc/master.env \(cluster.folder)/2/data/pki 2>/dev/null") == "")
+        #expect(!Files.exists("\(cluster.folder)/2/etc/master.env") && !Files.exists("\(cluster.folder)/2/data/pki"))
         _ = Shell.run("mv \(policy).away \(policy)")
         let answer = cluster.follow(join, on: 2)
         try #require(answer.contains("Start the master as root"), "\(answer)")
