@@ -9,7 +9,11 @@ from pathlib import Path
 from .plan import Run, make
 
 PROGRAM = Path(".build/release/tern")
-SOURCES = ["Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md"]
+# The simulation of a whole cluster is a test: no package contains it.
+SOURCES = [
+    "Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md",
+    ":(exclude)chaos/ClusterSimulation",
+]
 COMMAND_SECONDS_MAX = 12 * 3600
 CLEAN_UP_SECONDS_MAX = 120
 

@@ -138,6 +138,8 @@ class FakeTargets(unittest.TestCase):
         self.assertRegex(program, r"^[0-9a-f]{40} \d+ clean$")
         failure.unlink()
         self.write("a test")
+        (self.folder / "chaos/ClusterSimulation").mkdir(parents=True)
+        self.write("chaos/ClusterSimulation/Laws.swift")
         self.commit()
         self.assertRegex(self.release(), r"\nfuzz +passed .* tests of [0-9a-f]{8}; failed before")
         self.assertEqual(self.calls(), ["build 1", "fuzz 1"])
