@@ -154,6 +154,10 @@ enum Mistake: String, CaseIterable, Sendable {
         case (.jobKeepsFinalizers, .patch) where request.body.text.contains("job-tracking"):
             return timeline.chance.happens(percent: 30) ? nothing : nil
         case (.silentNodeStaysReady, .update), (.silentNodeStaysReady, .patch):
+            // The taint alone would take the node's pods out of their Services.
+            if request.resource == .nodes, request.body.text.contains("node.kubernetes.io/unreachable") {
+                return nothing
+            }
             return request.subresource == "status" && [.nodes, .pods].contains(request.resource) ? nothing : nil
         default: return nil
         }
