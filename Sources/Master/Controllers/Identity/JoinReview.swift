@@ -10,8 +10,8 @@ struct JoinReview: Sendable {
     private static let retryMilliseconds: Int64 = 1000
     /// The interval between checks of a request that waits for an administrator.
     private static let pendingMilliseconds: Int64 = 60_000
-    /// Marks an issued request whose Node has registered. That Node holds the name from then on, and frees it when it
-    /// is deleted.
+    /// The approval sets this to `false`. It turns `true` when the Node has registered, which holds the name from then
+    /// on, and frees it when it is deleted. A request that somebody else has approved stays without it.
     private static let registeredAnnotation: String = "tern.local/registered"
 
     let caches: Caches
@@ -91,29 +91,38 @@ struct JoinReview: Sendable {
                 return await leader.perform([CertificatePlan.deny(request, refusal, now: now)])
             }
             names.withLock { $0.record(GrantedNames.Grant(request, at: now), for: name) }
-            return await leader.perform([CertificatePlan.approve(request, message, now: now)])
+            let marked = Self.marked(request, isRegistered: false)
+            return await leader.perform([CertificatePlan.approve(marked, message, now: now)])
         } catch {
             return ReconcileResult(requeueAfter: Self.retryMilliseconds)
         }
     }
 
     /// Ends the reservation of an issued request for the node `name` once that node has registered, so that no later
-    /// leader takes it up again. Returns nil if the request reserves nothing.
+    /// leader takes it up again. Returns nil if there is no such reservation to end.
     func handOver(_ request: JSON, to name: String, _ leader: ActingLeader) async -> ReconcileResult? {
         let now = leader.now()
-        guard Self.reservesName(request, now: now) else { return nil }
+        guard Self.reservesName(request, now: now), Self.isRegistered(markOf: request) == false else { return nil }
         guard let node = caches.nodes.get(name), node.createdAt >= request.createdAt, liveness(node, now) != nil else {
             return ReconcileResult(requeueAfter: Self.retryMilliseconds)
         }
         names.withLock { $0.forget(request: request.uid) }
+        return await leader.perform([.update(.certificateSigningRequests, Self.marked(request, isRegistered: true))])
+    }
+
+    private static func marked(_ request: JSON, isRegistered: Bool) -> JSON {
         var marked = request
-        marked["metadata", "annotations", Self.registeredAnnotation] = "true"
-        return await leader.perform([.update(.certificateSigningRequests, marked)])
+        marked["metadata", "annotations", registeredAnnotation] = .string("\(isRegistered)")
+        return marked
+    }
+
+    private static func isRegistered(markOf request: JSON) -> Bool? {
+        request.annotations[registeredAnnotation].flatMap { Bool($0) }
     }
 
     private static func reservesName(_ request: JSON, now: Int64) -> Bool {
         request.condition("Approved") != nil && now &- request.createdAt < KnownNode.reservationMilliseconds
-            && request.annotations[registeredAnnotation] == nil
+            && isRegistered(markOf: request) != true
     }
 
     /// Loads the certificates that earlier leaders issued.
