@@ -56,6 +56,7 @@ struct JobStage {
     private mutating func apply(_ change: Change) throws {
         switch change {
         case .inParallel(let list): for one in list { try apply(one) }
+        case .apart(let lists): for one in lists.joined() { try apply(one) }
         case .event(let event): events.append("\(event.reason): \(event.message)")
         case .create(.pods, let pod):
             try write()
@@ -67,6 +68,12 @@ struct JobStage {
             try write()
             if patch["metadata", "$deleteFromPrimitiveList/finalizers"] != nil {
                 pods[target.name]?["metadata", "finalizers"] = nil
+            } else if let finalizers = patch["metadata", "finalizers"] {
+                pods[target.name]?["metadata", "finalizers"] = finalizers
+            }
+            for member in patch["metadata", "annotations"]?.object ?? [:] {
+                pods[target.name]?["metadata", "annotations", member.key] =
+                    member.value == .null ? JSON?.none : JSON?.some(member.value)
             }
             settle(target.name)
         case .delete(.pods, let target, _):

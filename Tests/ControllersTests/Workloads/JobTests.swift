@@ -140,6 +140,23 @@ import Testing
         #expect(stage.events.prefix(2) == ["Suspended: Job suspended", "Resumed: Job resumed"])
     }
 
+    @Test(arguments: [(Int64(0), "succeeded"), (1, "failed")])
+    func `a surplus pod that was not deleted is counted once`(code: Int64, counter: String) {
+        var stage = JobStage(["completions": 2])
+        stage.round()
+        stage.job["spec", "suspend"] = true
+        stage.writesLeft = 1
+        let hasSurvived = stage.round()
+        #expect(!hasSurvived)
+        #expect(stage.running.map(\.finalizers) == [[]])
+        stage.writesLeft = nil
+        stage.end("j-1", code: code)
+        for _ in 0..<4 { stage.round() }
+        #expect(stage.count(counter) == 1)
+        #expect(stage.pods["j-1"]?.finalizers == [])
+        #expect(stage.pods["j-1"]?.annotations.isEmpty == true)
+    }
+
     @Test func `a pod failure policy ignores disruptions and fails the job for a fatal code`() {
         let rules: JSON = [
             ["action": "Ignore", "onPodConditions": [["type": "DisruptionTarget", "status": "True"]]],

@@ -17,6 +17,8 @@ package final class JobPodView: Sendable {
     static let indexKey = "batch.kubernetes.io/job-completion-index"
     static let failureCountAnnotation = "batch.kubernetes.io/job-index-failure-count"
     static let ignoredFailureCountAnnotation = "batch.kubernetes.io/job-index-ignored-failure-count"
+    /// The value is the pod's uid, so a copy in a template marks no other pod.
+    static let surplusAnnotation: String = "tern.local/surplus"
 
     /// The pod's completion index; nil if it is missing or invalid.
     package let index: Int64?
@@ -32,6 +34,8 @@ package final class JobPodView: Sendable {
     /// The time at which the pod finished, as estimated by `estimateFinishTime`. For a running pod it is the creation
     /// time.
     package let finishedAt: Int64
+    /// Whether the Job controller has removed the pod's finalizer in order to delete it.
+    let isSurplus: Bool
 
     init(_ pod: JSON) {
         let annotations = pod.annotations
@@ -52,6 +56,7 @@ package final class JobPodView: Sendable {
         }
         restarts = (containers + initContainers).reduce(0) { $0 &+ ($1["restartCount"]?.int ?? 0) }
         finishedAt = Self.estimateFinishTime(pod, containers, initContainers)
+        isSurplus = annotations[Self.surplusAnnotation] == pod.uid
     }
 
     /// Estimates when a pod finished. It uses the first of these that is known: the end of its last container

@@ -22,12 +22,10 @@ extension JobPlan {
         if missing > 0 && mayCreate { createPods(min(missing, Int64(Self.podsMax))) }
     }
 
-    /// Deletes surplus pods. Their finalizers are removed first, so that they are not counted as failures.
+    /// Deletes surplus pods, so that they count neither as failures nor as successes.
     private mutating func deleteSurplus(_ surplus: [PodView]) {
         guard !surplus.isEmpty else { return }
-        let tracked = surplus.filter(\.isTracked)
-        if !tracked.isEmpty { podChanges.append(.inParallel(tracked.map(Self.removeTrackingFinalizer))) }
-        podChanges.append(.inParallel(surplus.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+        podChanges.append(.apart(surplus.map(SurplusJobPod.removal)))
         status.active -= Int64(surplus.count)
         status.terminating += Int64(surplus.count)
         status.ready -= Int64(surplus.count(where: \.isReady))

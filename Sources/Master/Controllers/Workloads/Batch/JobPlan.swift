@@ -61,7 +61,10 @@ package struct JobPlan: Sendable {
         let ownershipChanges = ownership.changes(pods)
         // Adopt and release pods first. The next round then sees the adopted pods with their finalizers.
         guard ownershipChanges.isEmpty else { return ownershipChanges }
-        var plan = JobPlan(job, pods.filter(ownership.ownsOrAdopts), now, mayCreate)
+        let owned = pods.filter(ownership.ownsOrAdopts)
+        let restorations = SurplusJobPod.restorations(owned)
+        guard restorations.isEmpty else { return restorations }
+        var plan = JobPlan(job, owned, now, mayCreate)
         plan.backoff = backoff
         plan.recordEndedPods()
         backoff = plan.backoff
