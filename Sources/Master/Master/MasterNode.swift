@@ -233,12 +233,16 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Leaves the Service `kubernetes`, transfers leadership, waits for the requests in flight, and closes the store.
-    package func stop() async {
+    /// Leaves the Service `kubernetes`, transfers leadership, and waits for the requests in flight.
+    package func finishRequests() async {
         await service.stop.run(
             server, http, sharedAddress: serving.names.sharedAddress, leave: leaveService, handOver: handOver)
         for component in componentServers.withLock({ $0 }) { await component.stop(grace: .milliseconds(10)) }
         await server.finishAudit()
+    }
+
+    /// Ends the loops and closes the store.
+    package func close() async {
         await etcd?.stop(grace: .seconds(1))
         await leaderTasks.close()
         recordUpdater.stop()

@@ -9,6 +9,7 @@ import KVEtcd
 import KVGateway
 import KVReplica
 import Logging
+import Machine
 import NIOCore
 import NIOPosix
 import NetPKI
@@ -121,8 +122,7 @@ package struct KVCommand: AsyncParsableCommand {
         await Signals.wait()
         SystemdNotifier.stopping()
         await server.stop(grace: .seconds(1))
-        await replica.stop()
-        Glibc.exit(0)
+        await ProgramEnd.after { await replica.stop() }
     }
 
     /// Ends the process once this member is removed from the cluster, as etcd does.
@@ -134,8 +134,7 @@ package struct KVCommand: AsyncParsableCommand {
             let isMember = members.contains { $0.id == replica.configuration.id }
             if wasMember, !isMember, !members.isEmpty {
                 logger.warning("this member was removed from the cluster; exiting")
-                await replica.stop()
-                Glibc.exit(0)
+                await ProgramEnd.after { await replica.stop() }
             }
             wasMember = wasMember || isMember
         }

@@ -364,9 +364,8 @@ package struct MasterCommand: AsyncParsableCommand {
         logger.info("stopping")
         supervision.cancel()
         async let workerStopped: Void? = localWorker?.stop()
-        await master.stop()
+        await master.finishRequests()
         await workerStopped
-        try ProgramRestart.execIfRequested()
-        Glibc.exit(0)
+        await ProgramEnd.after { await master.close() }
     }
 }
