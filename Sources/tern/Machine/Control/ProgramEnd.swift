@@ -18,7 +18,10 @@ package enum ProgramEnd {
         thread.submit { _ in
             let end: Int = monotonicMilliseconds() + seconds * 1000
             while monotonicMilliseconds() < end { poll(nil, 0, 100) }
-            printError("closing has taken more than \(seconds) s, so the program ends without it")
+            // The alarm ends the process if the log does not take the line.
+            alarm(5)
+            printError("closing has taken more than \(seconds) s, so the program ends without it; threads: \(threads)")
+            alarm(0)
             restartIfRequested()
             _exit(1)
         }
@@ -26,6 +29,17 @@ package enum ProgramEnd {
         restartIfRequested()
         withExtendedLifetime(thread) {}
         Glibc.exit(0)
+    }
+
+    /// The name of each thread, and what it waits for in the kernel.
+    private static var threads: String {
+        Files.names(in: "/proc/self/task").map { id in
+            ["comm", "wchan"].map { file in
+                do { return try String(Files.text("/proc/self/task/\(id)/\(file)").prefix { $0 != "\n" }) } catch {
+                    return "unknown"
+                }
+            }.joined(separator: " in ")
+        }.joined(separator: ", ")
     }
 
     private static func restartIfRequested() {
