@@ -16,7 +16,7 @@ from tree import JSON, get, text
 # The twin's annotation on an object whose controller it has woken.
 WOKEN = "example.com/woken"
 DROPPED = {"uid", "resourceVersion", "managedFields", "message", "generation", "observedGeneration", "ca.crt", WOKEN,
-           "endpoints.kubernetes.io/last-change-trigger-time"}
+           "endpoints.kubernetes.io/last-change-trigger-time", "tern.local/surplus"}
 UNORDERED = {"conditions", "endpoints", "addresses", "notReadyAddresses", "subsets", "taints", "finalizers"}
 HASH = "[bcdfghjklmnpqrstvwxz2456789]"
 PATTERNS = [(CHOSEN["uid"], "<uid>"), (TIME, "<time>"), (re.compile(r"\b10\.\d+\.\d+\.\d+"), "<address>"),

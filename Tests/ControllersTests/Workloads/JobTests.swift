@@ -157,6 +157,17 @@ import Testing
         #expect(stage.pods["j-1"]?.annotations.isEmpty == true)
     }
 
+    @Test func `a pod that is still surplus gets only its deletion again`() {
+        var stage = JobStage(["completions": 2])
+        stage.round()
+        stage.job["spec", "suspend"] = true
+        stage.writesLeft = 1
+        stage.round()
+        stage.writesLeft = 1
+        stage.round()
+        #expect(stage.pods.isEmpty)
+    }
+
     @Test func `a pod failure policy ignores disruptions and fails the job for a fatal code`() {
         let rules: JSON = [
             ["action": "Ignore", "onPodConditions": [["type": "DisruptionTarget", "status": "True"]]],

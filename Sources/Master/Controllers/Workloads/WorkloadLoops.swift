@@ -139,7 +139,7 @@ struct WorkloadLoops: ControllerArea {
         if let failure = result.failures.first(where: \.isAboutPods) {
             if case .create = failure.change {
                 record("FailedCreate", "Error creating: \(failure.error.message)", warning: true)
-            } else {
+            } else if !failure.error.isConflict {
                 record("FailedDelete", "Error deleting: \(failure.error.message)", warning: true)
             }
         }

@@ -25,6 +25,7 @@ extension JobPlan {
     /// Deletes surplus pods, so that they count neither as failures nor as successes.
     private mutating func deleteSurplus(_ surplus: [PodView]) {
         guard !surplus.isEmpty else { return }
+        surplusUIDs = Set(surplus.map(\.uid))
         podChanges.append(.apart(surplus.map(SurplusJobPod.removal)))
         status.active -= Int64(surplus.count)
         status.terminating += Int64(surplus.count)

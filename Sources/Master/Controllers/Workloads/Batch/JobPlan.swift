@@ -42,6 +42,7 @@ package struct JobPlan: Sendable {
     var failed: Int64 = 0
     /// The creations and deletions of pods.
     var podChanges: [Change] = []
+    var surplusUIDs: Set<String> = []
     var requeues: [Change] = []
     var events: [Change] = []
     var backoff: JobBackoff = JobBackoff()
@@ -62,13 +63,14 @@ package struct JobPlan: Sendable {
         // Adopt and release pods first. The next round then sees the adopted pods with their finalizers.
         guard ownershipChanges.isEmpty else { return ownershipChanges }
         let owned = pods.filter(ownership.ownsOrAdopts)
-        let restorations = SurplusJobPod.restorations(owned)
-        guard restorations.isEmpty else { return restorations }
         var plan = JobPlan(job, owned, now, mayCreate)
         plan.backoff = backoff
         plan.recordEndedPods()
         backoff = plan.backoff
-        return plan.run()
+        let changes = plan.run()
+        // A pod that is still surplus needs only its deletion, which the loop repeats with its back-off.
+        let restorations = SurplusJobPod.restorations(owned.filter { !plan.surplusUIDs.contains($0.uid) })
+        return restorations.isEmpty ? changes : restorations
     }
 
     /// Whether the pods must be read from the API server because the cache may be behind the Job's status. This is the
