@@ -8,6 +8,7 @@ import signal
 import subprocess
 import threading
 import time
+from functools import partial
 
 import aged
 import kubeadm
@@ -18,12 +19,22 @@ from observe import etcdctl, require_plane, undisturbed
 
 # A command waits for the other machines, and they may have been killed first.
 KILL_SECONDS_MAX = 100
+# Meanwhile the kubelets of the killed commands have no API server, and after 50 s their nodes would not be ready.
+SECONDS_AFTER_FIRST_KILL = 5
 
 
-def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0, may_wait: bool = False) -> str:
+def kill_late(process: subprocess.Popen[str], any_killed: threading.Event, is_decided: threading.Event) -> None:
+    any_killed.wait(KILL_SECONDS_MAX)
+    if not is_decided.wait(SECONDS_AFTER_FIRST_KILL):
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+def adopt(
+    machine: Machine, command: str, kill_at: str = "", delay: float = 0, any_killed: threading.Event | None = None
+) -> str:
     """Runs `tern adopt`. With `kill_at`, kills it `delay` seconds after its output matches.
 
-    With `may_wait`, it is also killed if its output has not matched in time.
+    Commands that wait for each other share `any_killed`. Each is also killed if its output has not matched in time.
     """
     lines = []
     with (
@@ -36,19 +47,21 @@ def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0, m
         ) as process,
         (machine.folder / "adopt.log").open("a") as log,
     ):
-        late = threading.Timer(KILL_SECONDS_MAX, os.killpg, [process.pid, signal.SIGKILL])
-        if may_wait:
-            late.start()
+        is_decided = threading.Event()
+        if any_killed:
+            threading.Thread(target=kill_late, args=[process, any_killed, is_decided], daemon=True).start()
         for line in process.stdout:
             lines.append(line)
             print(time.strftime("%T"), command, line, end="", file=log, flush=True)
             if kill_at and re.search(kill_at, "".join(lines), re.DOTALL):
-                late.cancel()
+                is_decided.set()
                 time.sleep(delay)
                 os.killpg(process.pid, signal.SIGKILL)
+                if any_killed:
+                    any_killed.set()
                 return "".join(lines)
-        late.cancel()
-    if may_wait and process.returncode == -signal.SIGKILL:
+        is_decided.set()
+    if any_killed and process.returncode == -signal.SIGKILL:
         return "".join(lines)
     if process.returncode or kill_at:
         raise RuntimeError(f"tern adopt {command} on {machine.name}:\n{''.join(lines)}")
@@ -225,11 +238,8 @@ def kill_anywhere(lab: Lab) -> None:
             kill_at = "Stopping" if is_tern else "Stopping kube"
             # The others stop earlier, and have their next steps after the first machine's swap.
             delays = [chance.expovariate(1 if is_tern else 0.4)] + [chance.uniform(0, 20) for _ in lab.machines[1:]]
-            together(
-                lambda each, delay, at=kill_at, goal=not is_tern: adopt(each, commands[goal], at, delay, True),
-                lab.machines,
-                delays,
-            )
+            kill = partial(adopt, command=commands[not is_tern], kill_at=kill_at, any_killed=threading.Event())
+            together(lambda each, delay, kill=kill: kill(each, delay=delay), lab.machines, delays)
             phases = [
                 json.loads(each.sh("cat /etc/kubernetes/tern-adoption.json || echo {}")).get("phase")
                 for each in lab.machines
