@@ -19,6 +19,8 @@ class Circumstance(StrEnum):
     EXISTING_OBJECT = "existing object"
     # An apply is refused only for nulls that its manifest does not have, in place of blocks that had content.
     EMPTIED_BLOCK = "emptied block"
+    # Outside the metadata, a patch only removes keys from maps that the object lacks, which leaves empty maps.
+    NULLS_IN_ABSENT_MAP = "nulls in an absent map"
     # Nothing outside the metadata changes.
     SAME_CONTENT = "same content"
     # The generation rises nevertheless.
@@ -41,6 +43,7 @@ def circumstances(action: Action, before: JSON, reference: Outcome) -> frozenset
         Circumstance.ABSENT_OBJECT: before is None,
         Circumstance.EXISTING_OBJECT: before is not None,
         Circumstance.EMPTIED_BLOCK: _empties_block(action, before, str(get(body, "message") or "")),
+        Circumstance.NULLS_IN_ABSENT_MAP: _removes_from_absent_maps(action.body, before),
         Circumstance.SAME_CONTENT: is_same,
         Circumstance.IDLE_GENERATION: is_same and _generation(after) > _generation(before),
         Circumstance.SECOND_GENERATION: _generation(after) == _generation(before) + 2,
@@ -59,6 +62,13 @@ def _empties_block(action: Action, before: JSON, message: str) -> bool:
     if action.verb not in APPLIES or not places or re.search(r"\w", NULL_BLOCK.sub("", complaints)):
         return False
     return all(None not in _values(action.body, place) and any(_values(before, place)) for place in places)
+
+
+def _removes_from_absent_maps(patch: JSON, before: JSON) -> bool:
+    maps = {key: value for key, value in patch.items() if key != "metadata"} if isinstance(patch, dict) else {}
+    return bool(maps) and all(
+        isinstance(value, dict) and all(each is None for each in value.values()) and get(before, key) is None
+        for key, value in maps.items())
 
 
 def _values(document: JSON, place: str) -> list[JSON]:

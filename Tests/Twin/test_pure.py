@@ -91,6 +91,12 @@ class Excusing(unittest.TestCase):
                      (apply, self.refuses("", 409), self.refuses(self.NULL))]:
             self.assertEqual(len(self.unlisted(*case)), 1, case)
 
+    def test_nulls_are_excused_only_if_they_remove_nothing(self) -> None:
+        patch, stored = Action(Verb.APPLY, {"data": {"a": None}}), {"data": {"a": "b"}}
+        cases = [(patch, {}), (patch, stored), (Action(Verb.APPLY, stored), {})]
+        found = [Circumstance.NULLS_IN_ABSENT_MAP in circumstances(*case, self.refuses("")) for case in cases]
+        self.assertEqual(found, [True, False, False])
+
     def test_a_block_that_only_tern_keeps_is_never_excused(self) -> None:
         for kind in ("Custom", "Pod"):
             for kept in ({}, {"port": 1}):
