@@ -1,15 +1,32 @@
 #!/bin/sh
-# `make test-long`: all seeds of the simulations, and REPEAT runs of each test that waits for servers in its own process.
-# The simulations and the many processes at a time are the load under which a race shows. Then the model of Raft,
-# longer runs of the twin, the matrix of health, and the test of `tern adopt`.
+# `make test-long`. Arguments choose the parts; the default is all of them, or `load` with FILTER.
+#   load     all seeds of the simulations, and REPEAT runs of each test that waits for servers in its own process.
+#            The simulations and the many processes at a time are the load under which a race shows
+#   model    the model of Raft
+#   twin     longer runs of the twin
+#   health   the matrix of health
+#   adopt    the test of `tern adopt`
 set -eu
 cd "$(dirname "$0")/.."
 export TERN_TEST_LONG=1 RELEASE=1
-sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"
-[ -z "${FILTER:-}" ] || exit 0
-sh scripts/packages.sh model
-sh Tests/Model/run.sh
-sh Tests/Twin/run.sh --seed 1 --steps 400
-sh Tests/Twin/run.sh --mode rules --steps 1
-make test-health RELEASE=1
-sh Tests/Adopt/run.sh
+parts="load model twin health adopt"
+[ -z "${FILTER:-}" ] || parts=load
+for part in "$@"; do
+  case $part in
+    load | model | twin | health | adopt) parts=$* ;;
+    *) echo "make test-long: there is no part '$part'" >&2; exit 1 ;;
+  esac
+done
+for part in $parts; do
+  case $part in
+    load) sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}" ;;
+    model)
+      sh scripts/packages.sh model
+      sh Tests/Model/run.sh ;;
+    twin)
+      make twin WHAT= SEED=1 STEPS=400
+      make twin WHAT=rules STEPS=1 ;;
+    health) make test-health RELEASE=1 WHAT= ;;
+    adopt) make test-adopt ;;
+  esac
+done

@@ -16,6 +16,8 @@ CONFORMANCE = "conformance"
 # Targets whose variables choose between different tests. Every other target runs once, with its defaults.
 VARIANTS = {
     "sim": ["COUNT=50", "CLUSTER=1 COUNT=100"],
+    # Its parts `health` and `adopt` are targets of their own.
+    "test-long": ["WHAT=load", "WHAT=model", "WHAT=twin"],
     "test-tutorial": ["", "PAGE=operate/ingress.md"],
     "test-install": [
         "", "WHAT=survival", "WHAT=fencing", "WHAT=fleet", "WHAT=reboot", "WHAT=routine", "WHAT=rented", "WHAT=manual",
