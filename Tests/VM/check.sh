@@ -7,6 +7,15 @@ step() { echo "--- $*"; }
 mkdir -p /opt/work; cd /opt/work
 cp /opt/test/tern /opt/test/kubectl .
 mkdir -p .tern                                             # the cluster belongs to this folder
+# The machine's disk keeps nothing, so the console must say why a step has failed.
+explain() {
+  set +e
+  top -b -n 1 | head -n 20
+  kubectl get nodes,pods -o wide --request-timeout=60s
+  kubectl get events --request-timeout=60s | tail -n 40
+  tail -n 30 .tern/log/w*.log
+}
+trap '[ $? = 0 ] || { explain; exit 1; }' EXIT
 
 step "the development cluster"
 ./tern up --ip-families IPv4,IPv6 --timeout 600             # an emulated machine is slow
@@ -40,6 +49,7 @@ step "a host that dies comes back"
 tern kill w1; tern start w1
 kubectl wait node/w1 --for=condition=Ready --timeout=60s
 tern down
+trap - EXIT
 step "encryption with the kernel's WireGuard"
 cp /opt/test/wg /usr/bin/
 CLOCK=1 sh /opt/test/encryption.sh ./tern
