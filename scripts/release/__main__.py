@@ -19,6 +19,8 @@ from .record import Attempt, Record, duration, resumed, table
 
 RESULTS = Path(".build/test-release")
 RECORD = RESULTS / "results.json"
+# The logs of a tree with changes lie apart, so that a stray file does not cost the saved results.
+UNCOMMITTED = Path(".build/test-release-uncommitted")
 LOCK = Path(".build/test-release.lock")
 
 
@@ -52,22 +54,32 @@ def suite(options: argparse.Namespace) -> plan.Suite | None:
     return plan.Suite(options.e2e, Path(ginkgo), options.image)
 
 
+def folder_of(record: Record) -> Path:
+    return RESULTS if record.commit else UNCOMMITTED
+
+
+def keep(record: Record) -> None:
+    if record.commit:
+        record.save(RECORD)
+
+
 def begin(record: Record) -> None:
     if record.attempts:
         print(f"going on with {record.commit}, SEED={record.seed}; delete {RESULTS} to begin anew")
         return
-    if RESULTS.exists():
-        shutil.rmtree(RESULTS)
-    RESULTS.mkdir()
-    record.save(RECORD)
-    tree = record.commit or "a tree that is no clean checkout, so the next call begins anew"
+    folder = folder_of(record)
+    if folder.exists():
+        shutil.rmtree(folder)
+    folder.mkdir()
+    keep(record)
+    tree = record.commit or "a tree that is no clean checkout, so no later call goes on with these results"
     print(f"testing {tree}, SEED={record.seed}")
 
 
 def attempt(run: plan.Run, record: Record, environment: dict[str, str]) -> None:
     earlier = record.attempts.get(run.name, [])
     stem = re.sub(r"[^\w=]+", "-", run.name)
-    log = RESULTS / f"{stem}-{len(earlier) + 1}.log"
+    log = folder_of(record) / f"{stem}-{len(earlier) + 1}.log"
     print(f"{run.name}: running, see {log}")
     began, tree = time.monotonic(), commands.clean_commit()
     has_passed = commands.passes(run, log, environment)
@@ -75,7 +87,7 @@ def attempt(run: plan.Run, record: Record, environment: dict[str, str]) -> None:
     if record.commit and (commands.clean_commit(), commands.sources_commit()) != (tree, record.commit):
         raise Refusal(f"the tree has changed during {run.name}, whose result does not count: see git status")
     record.attempts[run.name] = [*earlier, Attempt(has_passed, seconds, commands.program_digest(), str(log), tree)]
-    record.save(RECORD)
+    keep(record)
     print(f"{run.name}: {'passed' if has_passed else 'FAILED'} in {duration(seconds)}")
 
 
@@ -94,7 +106,7 @@ def test(options: argparse.Namespace) -> int:
     begin(record)
     try:
         if pending:
-            log = RESULTS / "build.log"
+            log = folder_of(record) / "build.log"
             print(f"making the release build, see {log}")
             if not commands.succeeds(plan.make("build"), log, environment):
                 raise Refusal(f"the release build has failed: see {log}")

@@ -145,15 +145,15 @@ class FakeTargets(unittest.TestCase):
         self.assertEqual(self.calls(), ["build 1", "fuzz 1"])
         self.assertEqual((self.folder / ".build/release/tern").read_text(encoding="utf-8"), program)
 
-    def test_a_tree_with_changes_neither_takes_nor_leaves_results(self) -> None:
+    def test_a_tree_with_changes_runs_everything_and_spares_the_saved_results(self) -> None:
         self.release("--seed", "7")
         change = self.write("new")
         for _ in range(2):
             self.assertIn("no clean commit", self.release("--seed", "7"))
             self.assertEqual(self.calls(), EVERY_CALL)
         change.unlink()
-        self.release("--seed", "7")
-        self.assertEqual(self.calls(), EVERY_CALL)
+        self.assertIn("SEED=7: 3 passed", self.release())
+        self.assertEqual(self.calls(), [])
 
     def test_a_target_during_which_the_tree_changes_does_not_count(self) -> None:
         self.write(".build/do-test-one", "touch new")
