@@ -127,6 +127,7 @@ final class MemoryClient: ObjectClient {
     ) async throws(StatusError) -> JSON {
         try away()
         guard let found = object(resource, namespace ?? "", name) else { throw Self.refusal(404, "NotFound") }
+        if patch.serialized().count > 3 << 20 { throw Self.refusal(413, "RequestEntityTooLarge") }
         if let uid = patch["metadata", "uid"]?.string, uid != found.uid { throw Self.refusal(409, "Conflict") }
         if let version = patch["metadata", "resourceVersion"]?.string, version != found.resourceVersion {
             throw Self.refusal(409, "Conflict")

@@ -1,4 +1,5 @@
-// The kubelet's status writes do not revive a pod that another writer, such as the pod garbage collector, has ended.
+// The kubelet's status writes do not revive a pod that another writer, such as the pod garbage collector, has ended,
+// and do not keep a pod from its deletion.
 import API
 import Kubelet
 import Pods
@@ -19,5 +20,15 @@ struct TerminalPhaseTests {
         let written = client.object(.pods, pod.namespace, pod.name)?["status"]
         #expect(written?["phase"] == "Failed")
         #expect(written?["hostIP"] == "10.0.0.1")
+    }
+
+    @Test func `a pod whose last status is too large is deleted`() async {
+        let client = MemoryClient()
+        let pod = client.put(.pods, testPod(["containers": [["name": "c", "image": "img"]]]))
+        let status: JSON = ["phase": "Failed", "message": .string(String(repeating: "x", count: 4 << 20))]
+        let context = PodContext(
+            pod: pod, spec: PodSpec(pod), ips: [], status: status, sandbox: nil, containerIDs: [:], isRemoval: true)
+        #expect(await PodStatusWriter(client: client).finish(context) == .deleted)
+        #expect(client.all(.pods).isEmpty)
     }
 }

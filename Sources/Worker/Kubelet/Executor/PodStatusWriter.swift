@@ -57,8 +57,7 @@ package struct PodStatusWriter: Sendable {
     package func finish(_ context: PodContext) async -> PodOutcome {
         let spec = context.spec
         do throws(StatusError) {
-            // With `known: .null`, no field of the stored status is removed.
-            try await write(context.pod, known: .null, context.status)
+            try await writeLast(context.status, of: context.pod)
             try await client.delete(
                 .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))
             return .deleted
@@ -67,4 +66,19 @@ package struct PodStatusWriter: Sendable {
             return error.isNotFound || isOtherPod ? .deleted : .deleteFailed(message: error.description)
         }
     }
+
+    /// A status that the API never takes would keep its pod for ever. Controllers need only the phase.
+    private func writeLast(_ status: JSON, of pod: JSON) async throws(StatusError) {
+        // With `known: .null`, no field of the stored status is removed.
+        do throws(StatusError) {
+            try await write(pod, known: .null, status)
+        } catch  where error.refusesContent {
+            try await write(pod, known: .null, ["phase": status["phase"] ?? .null])
+        }
+    }
+}
+
+extension StatusError {
+    /// Whether the request's body is too large or not valid, so that a repetition fails too.
+    var refusesContent: Bool { code == 413 || code == 422 }
 }

@@ -391,8 +391,8 @@ package final class KubeletLoop: Sendable {
             } catch {
                 // Treat the write as done, because the pod no longer exists. The watch will report its deletion.
                 if error.isNotFound { return await sender.deliver(.statusWritten(uid: pod.uid, status, version: 0)) }
-                logger.debug(
-                    "failed to write a pod's status",
+                logger.log(
+                    level: error.refusesContent ? .warning : .debug, "failed to write a pod's status",
                     metadata: ["pod": "\(pod.namespace)/\(pod.name)", "error": "\(error)"])
                 await sender.deliver(.statusWritten(uid: pod.uid, nil, version: 0))
             }
