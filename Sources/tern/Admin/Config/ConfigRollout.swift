@@ -14,6 +14,8 @@ package struct ConfigRollout {
 
     /// A trial lasts so much longer than the command waits, so that a late confirmation still arrives.
     private static let trialMarginSeconds: Int = 10
+    /// How long the store may refuse the flags that are in force.
+    private static let storeSeconds: Int = 20
 
     let machines: ClusterMachines
     package let store: ConfigStore
@@ -118,9 +120,12 @@ package struct ConfigRollout {
             // Machines with flags that the store lacks are unfinished work.
             rollout.leave(unfinished: !trials.touched.isEmpty)
             do {
-                try await store.update { current in
-                    try await rollout.confirm()
-                    current.applyChange(from: stored, to: wanted)
+                // The store may lag behind the last restart: its leader hears of a raised quota some seconds later.
+                try await Wait(seconds: Self.storeSeconds).insist(while: { $0 is StoreClient.Failure }) {
+                    try await store.update { current in
+                        try await rollout.confirm()
+                        current.applyChange(from: stored, to: wanted)
+                    }
                 }
             } catch {
                 throw CommandFailure("the new flags are in force, but not stored: \(error)\nRepeat the command")
