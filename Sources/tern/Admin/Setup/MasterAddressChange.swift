@@ -54,11 +54,18 @@ struct MasterAddressChange {
     /// majority until they know its new address.
     func run() async throws {
         let wait = Wait(seconds: Self.timeoutSeconds, every: .seconds(1)).showing("the cluster takes the new address")
-        try await wait.insist(while: { $0 is CommandFailure }) {
-            try await StoreClient.withAnyMaster(
-                others.map(\.host) + [address], port: "\(storePort)", identity: identity,
-                to: "take the new address \(address)"
-            ) { try await $0.moveMember(ownMember.id.rawValue, to: "https://\(address.bracketed):\(ownMember.port)") }
+        let url: String = "https://\(address.bracketed):\(ownMember.port)"
+        do {
+            try await wait.insist(while: { $0 is CommandFailure }) {
+                try await StoreClient.withAnyMaster(
+                    others.map(\.host) + [address], port: "\(storePort)", identity: identity,
+                    to: "take the new address \(address)"
+                ) { try await $0.moveMember(ownMember.id.rawValue, to: url) }
+            }
+        } catch let failure as CommandFailure where !others.isEmpty {
+            throw CommandFailure(
+                "\(failure)\nA majority of the masters must reach each other. If most of their addresses have changed, "
+                    + "recover from one master: docs/operate/machines.md")
         }
         printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")
     }
