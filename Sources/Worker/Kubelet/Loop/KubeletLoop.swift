@@ -253,11 +253,10 @@ package final class KubeletLoop: Sendable {
         _ uid: String, _ action: PodAction, _ outcome: PodOutcome, _ now: Nanoseconds, _ state: inout State
     ) {
         if case .startContainer(let name, _, _) = action { state.starts["\(uid)/\(name)"] = nil }
-        let context = state.pods.context(uid, now: now)
         // Applying the outcome returns the actions that record its events.
-        for event in state.pods.finished(uid, outcome, now: now) {
-            if let context { start(event, context, &state) }
-        }
+        let events: [PodAction] = state.pods.finished(uid, outcome, now: now)
+        guard !events.isEmpty, let context = state.pods.contextOfEvents(uid, now: now) else { return }
+        for event in events { start(event, context, &state) }
     }
 
     private func handlePoll(

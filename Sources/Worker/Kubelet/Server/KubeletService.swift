@@ -161,10 +161,7 @@ package final class KubeletService: HTTPService {
 
     /// Returns the kubelet's state of the pod with this name; nil if it is not on this node.
     func podState(_ namespace: String, _ pod: String) async -> PodLife? {
-        let now = Clock.steady()
-        return await loop.query { pods in
-            pods.context(namespace: namespace, name: pod, now: now).flatMap { pods.life($0.spec.uid) }
-        } ?? nil
+        await loop.query { $0.life(namespace: namespace, name: pod) } ?? nil
     }
 
     // MARK: commands
