@@ -217,8 +217,9 @@ def judge(record: Record) -> Judgement:
     if record.recovery is Recovery.STUCK:
         misses[Miss.STUCK] = "\n".join([record.recovery.value, *map(str, latest(record.looks, float("inf")))])
     findings = dict.fromkeys(finding for look in record.looks for finding in look.findings)
-    steps = {f"{each.name}({each.subject})": harmful_step(each.remedy, record.suspects) for each in findings}
-    if harmful := [f"{name} advises: {step}" for name, step in steps.items() if step]:
+    steps = {f"{each.name}({each.subject}): {each.evidence};": harmful_step(each.remedy, record.suspects)
+             for each in findings}
+    if harmful := [f"{name} it advises: {step}" for name, step in steps.items() if step]:
         misses[Miss.HARMFUL_REMEDY] = "\n".join(harmful)
     return Judgement(is_tested, expected, said, misses)
 

@@ -9,10 +9,10 @@ from pathlib import Path
 from .plan import Run, make
 
 PROGRAM = Path(".build/release/tern")
-# The simulation of a whole cluster is a test: no package contains it.
+# The excluded folders of chaos are tests: no package contains them.
 SOURCES = [
     "Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md",
-    ":(exclude)chaos/ClusterSimulation",
+    ":(exclude)chaos/ClusterSimulation", ":(exclude)chaos/standing", ":(exclude)chaos/verdict",
 ]
 COMMAND_SECONDS_MAX = 12 * 3600
 CLEAN_UP_SECONDS_MAX = 120
