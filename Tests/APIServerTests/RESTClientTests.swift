@@ -10,6 +10,15 @@ import NetPKI
 import Testing
 
 @Suite(.serialized) struct RESTClientTests {
+    @Test func `a node gives a stopped connection up before it counts as lost`() {
+        for leaseSeconds in 4...120 as ClosedRange<Int64> {
+            var settings = RESTClientConfiguration(servers: [])
+            settings.fitTimeouts(intoLeaseOf: leaseSeconds)
+            let silence = TimeAmount.milliseconds(leaseSeconds * 250) + settings.timeout + settings.pingTimeout
+            #expect(silence + .milliseconds(500) < .seconds(leaseSeconds), "\(leaseSeconds) s")
+        }
+    }
+
     @Test func `objects, lists, watches and refusals over HTTP`() async throws {
         let server = try await TestServer()
         let identity = try TLSIdentity(

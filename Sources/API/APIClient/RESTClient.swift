@@ -27,6 +27,8 @@ package struct RESTClientConfiguration: Sendable {
     package var timeout: TimeAmount = .seconds(30)
     /// Above 1, `timeout` grows up to this factor while answers are late, and shrinks when they are quick again.
     package var timeoutFactorMax: Int64 = 1
+    /// How long a silent connection is kept after a PING, which follows each request that has timed out.
+    package var pingTimeout: TimeAmount = HTTPClientConfiguration().pingTimeout
     /// The Node that gets an event when a watch makes no progress.
     package var node: String?
     /// The shortest requested duration of a watch. Up to as much again is added at random, so that watches do not all
@@ -37,6 +39,15 @@ package struct RESTClientConfiguration: Sendable {
         self.servers = servers
         self.tls = tls
         self.tokenFile = tokenFile
+    }
+
+    /// Sets the timeouts for a node's signs of life, of which one is due in each quarter of `leaseSeconds`. The client
+    /// gives up a connection that has stopped in time for another try, although its master may answer on all others.
+    package mutating func fitTimeouts(intoLeaseOf leaseSeconds: Int64) {
+        let quarter: Int64 = max(1, leaseSeconds / 4)
+        (timeout, timeoutFactorMax) = (.seconds(quarter), 5)
+        // On a link that has become slow, the answer to the PING comes one timeout after the late response.
+        pingTimeout = min(pingTimeout, .milliseconds(min(quarter, 60) * 1250))
     }
 }
 
@@ -60,6 +71,7 @@ package final class RESTClient: ObjectClient {
         self.configuration = configuration
         var settings = HTTPClientConfiguration(tls: configuration.tls)
         settings.userAgent = configuration.userAgent
+        settings.pingTimeout = configuration.pingTimeout
         settings.bearerToken =
             configuration.bearerToken ?? configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
         self.logger = logger

@@ -70,9 +70,7 @@ package final class WorkerNode: Sendable {
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
         clientSettings.node = configuration.name
         client = try RESTClient(clientSettings, group: group, logger: logger)
-        // Time out Lease requests after a quarter of the Lease's duration, which leaves time for retries.
-        clientSettings.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
-        clientSettings.timeoutFactorMax = 5
+        clientSettings.fitTimeouts(intoLeaseOf: configuration.leaseSeconds)
         leaseClient = try RESTClient(clientSettings, group: urgentLoop.group, logger: logger)
         let network = configuration.network
         let recalling = RecallingClient(client, lastKnown)
