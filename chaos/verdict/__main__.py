@@ -31,14 +31,14 @@ class Round:
     def __str__(self) -> str:
         result = self.judgement
         word = "untested" if not result.is_tested else "right" if result.is_right else "MISS"
-        return f"{self.seed:<8}{word:<10}{result.expected!s:<9}{result.said!s:<9}{self.load:<6.0f}{self.fault}"
+        return f"{self.seed:<10} {word:<10}{result.expected!s:<9}{result.said!s:<9}{self.load:<6.0f}{self.fault}"
 
     def evidence(self) -> str:
         misses = self.judgement.misses.items()
         return "".join(f"\n{'':8}{miss.value}:\n{textwrap.indent(text, ' ' * 12)}" for miss, text in misses)
 
 
-HEADING: str = f"{'seed':<8}{'result':<10}{'wanted':<9}{'said':<9}{'load':<6}fault"
+HEADING: str = f"{'seed':<10} {'result':<10}{'wanted':<9}{'said':<9}{'load':<6}fault"
 
 
 def timeline(record: Record) -> str:
@@ -72,7 +72,7 @@ class Run:
                 self._play(seed)
                 broken = 0
             except Failure as failure:
-                print(f"{seed:<8}could not be played: {failure}", flush=True)
+                print(f"{seed:<10} could not be played: {failure}", flush=True)
                 self.end_stage()
                 if (broken := broken + 1) == BROKEN_ROUNDS_MAX:
                     raise
