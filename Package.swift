@@ -101,11 +101,13 @@ func module(_ path: String, uses: String = "", without folders: String = "", emb
 }
 
 /// The linker sends calls of the `functions` to their replacements, whose names begin with `__wrap_`.
+func replace(_ functions: [String]) -> [LinkerSetting] { functions.map { .unsafeFlags(["-Xlinker", "--wrap=\($0)"]) } }
+
 func program(_ path: String, uses: String, replacing functions: [String] = []) -> Target {
     .executableTarget(
         name: name(of: path), dependencies: dependencies(uses), path: path, exclude: readme(in: path),
         swiftSettings: settings(name(of: path)),
-        linkerSettings: [staticRuntime] + functions.map { .unsafeFlags(["-Xlinker", "--wrap=\($0)"]) })
+        linkerSettings: [staticRuntime] + replace(functions))
 }
 
 /// Tests compute little themselves, so they are never optimized.
@@ -146,6 +148,9 @@ let package = Package(
             providers: [.apt(["libsqlite3-dev"])]),
         .target(name: "CLinux", path: "Sources/System/CLinux"),
         .target(name: "COldLibraries", path: "Sources/CBuild/old-libraries", publicHeadersPath: "."),
+        .target(
+            name: "CSpareThreads", path: "Sources/tern/CSpareThreads",
+            linkerSettings: replace(["pthread_create", "_dispatch_temporary_resource_shortage"])),
         .target(name: "CSchema", path: "Sources/API/CSchema", cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(
             name: "CDashboard", path: "Sources/Master/CDashboard", exclude: ["page"],
@@ -354,7 +359,7 @@ let package = Package(
                 API APIServer Access Admin Admission CLinux Controllers DevCluster Drill Envtest Identity KVCore KVEtcd
                 KVGateway KVReplica LocalHosts Machine Master MasterSetup Monitoring NetBalancer NetHTTP NetPKI Network
                 NodeProxy NodeSetup NodeTrials Objects Operations ProcessLog Program Raft Scheduler Supervision System
-                Tracing Worker ArgumentParser Logging NIOCore NIOPosix
+                Tracing Worker CSpareThreads ArgumentParser Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Commands",

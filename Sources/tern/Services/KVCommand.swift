@@ -95,6 +95,7 @@ package struct KVCommand: AsyncParsableCommand {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         tern_tune_allocator()
+        try SpareThreads.keep()
         let logger = try log.logger("tern.kv")
         let clients = try listeners(listenClientUrls, "--listen-client-urls", allowsRemoteHTTP: insecureClients)
         warnAboutPlaintextListeners(clients, logger)

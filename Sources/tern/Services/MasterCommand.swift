@@ -323,6 +323,9 @@ package struct MasterCommand: AsyncParsableCommand {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         tern_tune_allocator()
+        try SpareThreads.keep()
+        // These threads would start with the first long list, for which no process ID may be left.
+        _ = BulkWork.threads
         CrashDelay.install()
         let (members, ownMember) = try initialMembers()
         let pki = pkiDir ?? "\(dataDir)/pki"

@@ -35,6 +35,7 @@ package struct NodeProxyCommand: AsyncParsableCommand {
         let sockets = SocketKeeper.inherited()
         Signals.installHandlers(exitsImmediately: true)
         ProcessMemory.limitMallocArenas()
+        try SpareThreads.keep()
         ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)
         var worker = try WorkerConfiguration(nodeProxySettings: settings, dataDirectory: dataDir)
         (worker.tlsRules, worker.log) = (try tls.rules(), LogBuffer(bytesMax: Self.logBytesMax))

@@ -137,6 +137,7 @@ package struct WorkerCommand: AsyncParsableCommand {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         ProcessMemory.limitMallocArenas()
+        try SpareThreads.keep()
         let backends = masters.split(separator: ",").map { Backend(String($0)) }
         guard !backends.isEmpty, !backends.contains(nil) else {
             throw ValidationError("--masters is malformed: \(masters)")
