@@ -158,6 +158,8 @@ struct RealEtcd {
         endpoint = "127.0.0.1:\(client)"
         let flags = [
             "--name \(name) --data-dir \(data ?? directory + "/data") --log-level error",
+            // On a busy machine, a hash of the default cost takes longer than etcdctl waits.
+            "--bcrypt-cost 4",
             "--listen-client-urls http://\(endpoint) --advertise-client-urls http://\(endpoint)",
             "--listen-peer-urls http://127.0.0.1:\(peer) --initial-advertise-peer-urls http://127.0.0.1:\(peer)",
             "--initial-cluster \(name)=http://127.0.0.1:\(peer)"
