@@ -213,14 +213,19 @@ final class CurlWatch: Sendable {
     private let process: Process
     private let state = Mutex(State())
 
+    /// Returns when the answer has begun. A write of the test must not overtake the request.
     init(_ arguments: [String]) throws {
         process = Process()
         process.executableURL = URL(fileURLWithPath: Shell.find("curl") ?? "curl")
-        process.arguments = ["-A", "test"] + arguments
+        process.arguments = ["-A", "test", "--dump-header", "-"] + arguments
         process.standardInput = FileHandle.nullDevice
         let out = Pipe()
         process.standardOutput = out
         try process.run()
+        var head = Data()
+        while head.suffix(4) != Data("\r\n\r\n".utf8), let byte = try out.fileHandleForReading.read(upToCount: 1) {
+            head += byte
+        }
         let thread = Thread { [self] in
             while case let piece = out.fileHandleForReading.availableData, !piece.isEmpty { take(piece) }
         }
