@@ -51,5 +51,5 @@ kubectl wait node/w1 --for=condition=Ready --timeout=60s
 tern down
 trap - EXIT
 step "encryption with the kernel's WireGuard"
-cp /opt/test/wg /usr/bin/
+cp /opt/test/wireguard/wg /usr/bin/
 CLOCK=1 sh /opt/test/encryption.sh ./tern

@@ -45,10 +45,12 @@ UNIT
 fi
 
 # What is tested stands on a disk of its own, made anew each time.
-rm -rf $vm/test; mkdir -p $vm/test
+rm -rf $vm/test; mkdir -p $vm/test/wireguard
 cp "$program" $vm/test/tern
 cp "$kubectl/kubectl" $vm/test/kubectl
-cp "$(command -v wg)" Tests/VM/check.sh Tests/VM/cgroups.sh Tests/VM/encryption.sh $vm/test/
+# This folder is not on the machine's PATH, because a step hides the only copy of the program.
+cp "$(command -v wg)" $vm/test/wireguard/
+cp Tests/VM/check.sh Tests/VM/cgroups.sh Tests/VM/encryption.sh $vm/test/
 mkfs.ext4 -q -F -d $vm/test $vm/test.img 1G
 
 # KVM within a virtual machine may stop as soon as the kernel begins: it is used only where a kernel says a word within seconds.
