@@ -20,6 +20,7 @@ trap '[ $? = 0 ] || { explain; exit 1; }' EXIT
 step "the development cluster"
 ./tern up --ip-families IPv4,IPv6 --timeout 600             # an emulated machine is slow
 . .tern/env
+if grep 'warning.*kernel setting' .tern/log/w*.log; then exit 1; fi
 kubectl create deployment web --image=tern.local/web:1 --replicas=4
 kubectl rollout status deployment/web --timeout=120s
 kubectl apply -f - <<'POD'
@@ -46,8 +47,10 @@ for host in web.default $addresses; do
 done
 kubectl get nodes,pods -o wide
 step "a host that dies comes back"
-tern kill w1; tern start w1
-kubectl wait node/w1 --for=condition=Ready --timeout=60s
+tern pause w1; tern kill w1; tern start w1
+# The node may still be Ready from before, so only a new pod shows that it works.
+kubectl run returned --image=tern.local/web:1 --overrides='{"spec": {"nodeName": "w1"}}'
+kubectl wait pod/returned --for=condition=Ready --timeout=240s
 tern down
 trap - EXIT
 step "encryption with the kernel's WireGuard"

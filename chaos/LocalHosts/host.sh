@@ -35,8 +35,21 @@ empty_top_cgroup() {
   return 1
 }
 
+# A host begins with new cgroups. Those of a killed one may be frozen, and take no process if its worker has passed
+# controllers on. The kernel removes them only when their last process has ended.
+remove_old_cgroups() {
+  : "${TERN_CGROUP:?}"
+  for _ in $(seq 100); do
+    [ -d "$top/$TERN_CGROUP" ] || return 0
+    errors=$(find "$top/$TERN_CGROUP" -type d -delete 2>&1) || sleep 0.1
+  done
+  echo "$errors" >&2
+  return 1
+}
+
 # With cgroup v2 the host's processes get a child too, so that its worker can pass the controllers on to pods.
 make_cgroups_v2() {
+  remove_old_cgroups
   empty_top_cgroup
   # Once `memory` or `io` is passed on, the kernel lets no further process into the top cgroup.
   for controller in memory io cpu cpuset pids; do
