@@ -144,6 +144,19 @@ extension ClusterTests {
         #expect(cluster.processes["gateway.pid"] == text)
     }
 
+    @Test func `tern start fails if the host cannot be made`() async throws {
+        let cluster = try cluster()
+        let folder = "\(cluster.folder)/.tern/m1/cni"
+        try cluster.tern("kill", "m1")
+        try Files.removeTree(folder)
+        try Files.write("", to: folder)
+        let start = try cluster.attempt(program: [cluster.binary, "start", "m1"])
+        #expect(start.status == 1 && start.output.contains("m1 did not start"), "\(start.output)")
+        try Files.removeTree(folder)
+        try cluster.tern("start", "m1")
+        try await cluster.eventually("all three") { try self.isWhole() }
+    }
+
     @Test func `a worker is killed, its pods run elsewhere, and it is used again`() async throws {
         let cluster = try cluster()
         try Files.write(Self.impatient, to: "\(cluster.folder)/impatient.yaml")

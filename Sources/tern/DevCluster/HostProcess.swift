@@ -75,6 +75,12 @@ package struct HostProcess {
         try outerProcess.record(pid)
     }
 
+    /// Waits for the program of a host that was started, and throws if the host ends instead.
+    package func awaitBoot() throws {
+        _ = Wait(seconds: 10, every: .milliseconds(20)).blocking { pid == nil || programPid != nil }
+        if pid == nil { throw CommandFailure("\(host.name) did not start; see \(layout.log(host.name))") }
+    }
+
     /// Kills the host at once. Its disk keeps the data that was written.
     package func kill() {
         if let plain { return plain.kill() }

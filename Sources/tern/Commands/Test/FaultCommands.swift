@@ -33,6 +33,7 @@ struct StartCommand: ActingCommand {
     func run() throws {
         let process = try host.process()
         try Cluster(layout: process.layout).revive(process.host)
+        try process.awaitBoot()
     }
 }
 
