@@ -22,7 +22,8 @@ package struct KernelSetting {
     /// Sets the value. The file is written in place, because kernel files cannot be replaced.
     package func set(_ number: Int) throws(FileError) {
         if value == number { return }
-        try Files.set(path, "\(number)\n")
+        // Linux 6.1 reports a short write when it has changed IPv6's forwarding, so the value decides.
+        do throws(FileError) { try Files.set(path, "\(number)\n") } catch { if value != number { throw error } }
     }
 }
 
