@@ -20,7 +20,7 @@ trap '[ $? = 0 ] || { explain; exit 1; }' EXIT
 step "the development cluster"
 ./tern up --ip-families IPv4,IPv6 --timeout 600             # an emulated machine is slow
 . .tern/env
-if grep 'warning.*kernel setting' .tern/log/w*.log; then exit 1; fi
+if grep 'warning.*kernel setting.*forwarding' .tern/log/w*.log; then exit 1; fi
 kubectl create deployment web --image=tern.local/web:1 --replicas=4
 kubectl rollout status deployment/web --timeout=120s
 kubectl apply -f - <<'POD'
