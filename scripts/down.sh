@@ -14,7 +14,8 @@ is_own() { if [ -e .tern/pki ]; then [ -O .tern/pki ]; else ! ls -d /run/netns/t
 PATH=$PATH:/usr/sbin:/sbin
 
 cgroups() { for d in /sys/fs/cgroup/tern-$hash-* /sys/fs/cgroup/*/tern-$hash-*; do [ -d "$d" ] && echo "$d"; done; }
-pids() { cgroups | while read -r d; do find "$d" -name cgroup.procs -exec cat {} + 2>/dev/null; done | sort -un; }
+# Cgroup v2 lists a process that it cannot name as 0, which `kill` takes for this script's own group.
+pids() { cgroups | while read -r d; do find "$d" -name cgroup.procs -exec cat {} + 2>/dev/null; done | grep -vx 0 | sort -un; }
 
 # Hosts that are frozen cannot die: thaw them first.
 for f in /sys/fs/cgroup/freezer/tern-$hash-*/freezer.state; do [ -e "$f" ] && echo THAWED > "$f"; done
@@ -26,14 +27,16 @@ for f in $processes/*.pid; do
 done
 # A master cannot die while a fault has frozen its small disk.
 for store in .tern/m*/store; do mountpoint -q "$store" && fsfreeze -u "$store" 2>/dev/null; done
-for i in 1 2 3 4 5 6 7 8 9 10; do
-  list=$(pids); [ -n "$list" ] || break
-  kill -9 $list 2>/dev/null; sleep 0.1
+# The kernel removes a cgroup only when its last process has ended, which it may no longer list.
+for i in $(seq 100); do
+  list=$(pids); [ -z "$list" ] || kill -9 $list 2>/dev/null
+  cgroups | while read -r d; do find "$d" -depth -type d -exec rmdir {} + 2>/dev/null; done
+  [ -n "$(cgroups)" ] || break
+  sleep 0.1
 done
 for n in $(ip netns list 2>/dev/null | awk '{print $1}' | grep "^tern-$hash-"); do ip netns delete "$n"; done
 # Mounts of containers that a host's namespace did not take with it.
 for i in 1 2 3; do awk -v p="$here/.tern/" 'index($2, p) == 1 {print $2}' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done; done
-cgroups | while read -r d; do find "$d" -depth -type d -exec rmdir {} + 2>/dev/null; done
 rm -rf .tern
 left=$(cgroups; ip netns list 2>/dev/null | grep "tern-$hash-"; [ -e .tern ] && echo .tern)
 [ -z "$left" ] || { echo "make down: these are left: $left" >&2; exit 1; }

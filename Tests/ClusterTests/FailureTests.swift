@@ -144,6 +144,12 @@ extension ClusterTests {
         #expect(cluster.processes["gateway.pid"] == text)
     }
 
+    @Test func `a host that was killed while paused starts again`() async throws {
+        let cluster = try cluster()
+        for step in ["pause", "kill", "start"] { try cluster.tern(step, "m1") }
+        try await cluster.eventually("all three") { try self.isWhole() }
+    }
+
     @Test func `tern start fails if the host cannot be made`() async throws {
         let cluster = try cluster()
         let folder = "\(cluster.folder)/.tern/m1/cni"

@@ -96,9 +96,6 @@ package struct HostProcess {
         // The end of the host unmounts its overlays, which syncs the disk. So the data is looked for before.
         let data: String = layout.data(host)
         let unsynced = Result { try UnsyncedData.isKnown(below: data) ? UnsyncedData(below: data) : nil }
-        // With cgroup v1, a frozen process dies only when it is thawed.
-        for pid in cgroupFolders.flatMap(processes(below:)) { Glibc.kill(pid, SIGKILL) }
-        try setFrozen(false)
         kill()
         try HostKernelState(layout: layout, host: host).erase()
         guard let lost = try unsynced.get()?.lose() else {
@@ -182,10 +179,14 @@ package struct HostProcess {
         }
     }
 
-    /// Removes the host's cgroups; they must be empty.
+    /// Removes the host's cgroups. The kernel refuses that until their last process has ended, which it may no longer list.
     func removeCgroups() {
         killLeftovers()
-        for folder in cgroupFolders { removeTree(folder) }
+        let isGone: Bool = Wait(seconds: 10, every: .milliseconds(20)).blocking {
+            for folder in cgroupFolders { removeTree(folder) }
+            return !cgroupFolders.contains { Files.exists($0) }
+        }
+        if !isGone { printError("the cgroup \(layout.cgroup(host)) is left, because a process in it does not end") }
     }
 
     // MARK: - Private
@@ -211,8 +212,11 @@ package struct HostProcess {
     private func killLeftovers() {
         _ = Wait(seconds: 1, every: .milliseconds(20)).blocking {
             let pids = cgroupFolders.flatMap(processes(below:))
+            if pids.isEmpty { return true }
             for pid in pids { Glibc.kill(pid, SIGKILL) }
-            return pids.isEmpty
+            // With cgroup v1, a frozen process dies only when it is thawed.
+            do { try setFrozen(false) } catch { printError("\(host.name) may stay frozen: \(error)") }
+            return false
         }
     }
 
@@ -222,7 +226,8 @@ package struct HostProcess {
             separator: "\n"
         )
         .compactMap { pid_t($0) }
-        return ownPids + children(of: folder).flatMap(processes(below:))
+        // Cgroup v2 lists a process that it cannot name as 0, which `kill` takes for the caller's own group.
+        return ownPids.filter { $0 > 0 } + children(of: folder).flatMap(processes(below:))
     }
 
     private func removeTree(_ folder: String) {
