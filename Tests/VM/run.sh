@@ -60,7 +60,7 @@ if [ -r /dev/kvm ] && [ -w /dev/kvm ] && timeout 10 qemu-system-x86_64 -accel kv
   speed="-accel kvm -cpu host"
 fi
 echo "starting the virtual machine ($speed)"
-timeout "${VM_SECONDS_MAX:-2400}" qemu-system-x86_64 $speed -smp 2 -m 4096 -nographic -no-reboot -nic none \
+timeout --foreground "${VM_SECONDS_MAX:-2400}" qemu-system-x86_64 $speed -smp 2 -m 4096 -nographic -no-reboot -nic none \
   -kernel $vm/vmlinuz -initrd $vm/initrd -append "root=/dev/vda rw console=ttyS0 quiet" \
   -drive file=$vm/root.img,format=raw,if=virtio,snapshot=on -drive file=$vm/test.img,format=raw,if=virtio,readonly=on \
   </dev/null | tee $vm/console.log
