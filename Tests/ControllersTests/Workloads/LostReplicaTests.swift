@@ -14,7 +14,7 @@ struct LostReplicaTests {
             "metadata": ["name": "r", "namespace": "default", "uid": "r1"],
             "spec": ["replicas": 1, "selector": ["matchLabels": ["app": "web"]]]
         ]
-        var deployment: JSON = [:]
+        var deployment: JSON? = [:]
         var settings = EarlyReplacement()
         /// The key of each node's NoExecute taint.
         var outages: [String: String] = [:]
@@ -175,15 +175,24 @@ struct LostReplicaTests {
 
     @Test func `a deployment without a surge still replaces the pod of a lost node`() {
         var stage = lost()
-        stage.deployment["spec", "strategy", "rollingUpdate", "maxSurge"] = 0
+        stage.deployment?["spec", "strategy", "rollingUpdate", "maxSurge"] = 0
         #expect(stage.step() == ["create"])
+    }
+
+    @Test func `a set without an owner gets a replacement, unless a Deployment has orphaned it`() {
+        var bare = lost()
+        bare.deployment = nil
+        var orphaned = bare
+        orphaned.set["metadata", "annotations"] = ["deployment.kubernetes.io/revision": "1"]
+        #expect(bare.step() == ["create"])
+        #expect(orphaned.step() == [])
     }
 
     @Test(arguments: ["recreate", "claim", "template", "any taint", "webhook", "flag", "pinned", "host path"])
     func `other pods wait for their eviction`(reason: String) {
         var stage = lost()
         switch reason {
-        case "recreate": stage.deployment["spec", "strategy", "type"] = "Recreate"
+        case "recreate": stage.deployment?["spec", "strategy", "type"] = "Recreate"
         case "claim": stage.pods["old"]?["spec", "volumes"] = [["persistentVolumeClaim": ["claimName": "c"]]]
         case "template":
             stage.set["spec", "template", "spec", "tolerations"] = stage.pods["old"]?["spec", "tolerations"]

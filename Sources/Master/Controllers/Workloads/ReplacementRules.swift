@@ -55,13 +55,16 @@ package struct ReplacementRules: Sendable {
             }
     }
 
-    /// `Recreate`, fencing and a volume for one node each forbid a second copy. The set of a missing Deployment waits.
+    /// `Recreate`, fencing and a volume for one node each forbid a second copy. A set waits if its Deployment is missing
+    /// or has orphaned it, because only the Deployment states the strategy.
     private func runsOnceAtMost(_ pod: PodView) -> Bool {
         let isShared: Bool = pod.claims.named.allSatisfy { name in
             let modes: [JSON] = claim("\(pod.namespace)/\(name)")?["spec", "accessModes"]?.elements ?? []
             return modes.contains("ReadWriteMany") || modes.contains("ReadOnlyMany")
         }
-        let isUnknown: Bool = deployment == nil && set.controllerReference?["kind"] == "Deployment"
+        let isOfDeployment: Bool =
+            set.controllerReference.map { $0["kind"] == "Deployment" } ?? (set.annotations[Revision.annotation] != nil)
+        let isUnknown: Bool = deployment == nil && isOfDeployment
         return !isShared || pod.isFenceable || isUnknown || deployment?["spec", "strategy", "type"] == "Recreate"
     }
 
