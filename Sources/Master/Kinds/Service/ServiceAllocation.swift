@@ -41,6 +41,8 @@ struct ServiceAllocation {
         Key("\(portKeyPrefix)\(port)/\(portProtocol)")
     }
 
+    private static func portKeys(_ port: Int64) -> [Key] { ["TCP", "UDP", "SCTP"].map { portKey(port, $0) } }
+
     /// The value of an allocation record: `namespace/name` of the Service that owns it.
     private static func owner(_ service: JSON) -> [UInt8] { Array("\(service.namespace)/\(service.name)".utf8) }
 
@@ -78,6 +80,7 @@ struct ServiceAllocation {
         } else if ServiceKind.hasNodePorts(service) {
             try reserveRequestedNodePorts(heldKeys)
         }
+        if old == nil && ServiceKind.hasNodePorts(service) { try refuseSharedNodePorts() }
         if ServiceKind.needsHealthCheckNodePort(service) { try allocateHealthCheckPort(heldKeys) }
         let released = heldKeys.subtracting(Self.keys(of: service))
         effects += released.sorted().map { .delete($0) }
@@ -224,8 +227,39 @@ extension ServiceAllocation {
     }
 }
 
-/// Ports.
+/// Ports. A node port belongs to one Service, with all protocols. Each protocol in use has a record.
 extension ServiceAllocation {
+    /// Whether this write may add the protocol to the port. Two stored Services can hold different protocols of a port,
+    /// and each keeps its own.
+    private func isAvailable(_ port: Int64, _ portProtocol: String, _ heldKeys: Set<Key>) -> Bool {
+        let keys: [Key] = Self.portKeys(port)
+        return isFree(Self.portKey(port, portProtocol))
+            && (keys.contains(where: heldKeys.contains) || keys.allSatisfy { view.get($0) == nil })
+    }
+
+    /// The guards keep a concurrent write from taking another protocol of the port.
+    private mutating func reservePort(_ port: Int64, _ portProtocol: String) {
+        let key: Key = Self.portKey(port, portProtocol)
+        guards += Self.portKeys(port).filter { $0 != key && isFree($0) }.map { .absent($0) }
+        reserve(key)
+    }
+
+    /// As in Kubernetes, entries of a new Service share a node port only if they have the same port. An update may add
+    /// others.
+    private func refuseSharedNodePorts() throws(StatusError) {
+        var portOfNodePort: [Int64: JSON] = [:]
+        for (i, entry) in (service["spec", "ports"]?.elements ?? []).enumerated() {
+            guard let nodePort = entry["nodePort"]?.int, nodePort != 0 else { continue }
+            if let port = portOfNodePort.updateValue(entry["port"] ?? .null, forKey: nodePort), port != entry["port"] {
+                throw takenError(FieldPath("spec.ports")[i]["nodePort"], nodePort)
+            }
+        }
+    }
+
+    private func takenError(_ path: FieldPath, _ port: Int64) -> StatusError {
+        invalidError(path, .int(port), "provided port is already allocated")
+    }
+
     private mutating func allocateNodePorts(_ heldKeys: Set<Key>) throws(StatusError) {
         guard var ports = service["spec", "ports"]?.array else { return }
         for i in ports.indices {
@@ -238,8 +272,12 @@ extension ServiceAllocation {
                     $0["port"] == ports[i]["port"] && $0["protocol"] != ports[i]["protocol"]
                         && ($0["nodePort"]?.int ?? 0) > 0
                 }
-                ports[i]["nodePort"] = .int(
-                    try allocatePort(portProtocol, preferred: samePortOtherProtocol?["nodePort"]?.int, salt: i + 1))
+                if let shared = samePortOtherProtocol?["nodePort"]?.int, isAvailable(shared, portProtocol, heldKeys) {
+                    reservePort(shared, portProtocol)
+                    ports[i]["nodePort"] = .int(shared)
+                } else {
+                    ports[i]["nodePort"] = .int(try allocatePort(portProtocol, salt: i + 1))
+                }
             }
         }
         service["spec", "ports"] = .array(ports)
@@ -266,18 +304,12 @@ extension ServiceAllocation {
             throw invalidError(
                 path, .int(port), "provided port is not in the valid range. The range of valid ports is \(range)")
         }
-        guard isFree(key) else { throw invalidError(path, .int(port), "provided port is already allocated") }
-        reserve(key)
+        guard isAvailable(port, portProtocol, heldKeys) else { throw takenError(path, port) }
+        reservePort(port, portProtocol)
     }
 
-    /// Allocates `preferred` if it is free, or else any free node port. `salt` varies where the search begins.
-    private mutating func allocatePort(
-        _ portProtocol: String, preferred: Int64?, salt: Int
-    ) throws(StatusError) -> Int64 {
-        if let preferred, isFree(Self.portKey(preferred, portProtocol)) {
-            reserve(Self.portKey(preferred, portProtocol))
-            return preferred
-        }
+    /// Allocates any free node port. `salt` varies where the search begins.
+    private mutating func allocatePort(_ portProtocol: String, salt: Int) throws(StatusError) -> Int64 {
         let count = UInt64(network.nodePorts.count)
         let start = seed(salt)
         // As in Kubernetes, the lowest 1/32 of the range (16 to 128 ports) is kept for ports that clients choose.
@@ -289,9 +321,8 @@ extension ServiceAllocation {
             let isDynamic = step < dynamicBandSize
             let offset = isDynamic ? staticBandSize + (start &+ step) % dynamicBandSize : step - dynamicBandSize
             let port = network.nodePorts.lowerBound + Int64(offset)
-            let key = Self.portKey(port, portProtocol)
-            if isFree(key), port != service["spec", "healthCheckNodePort"]?.int {
-                reserve(key)
+            if Self.portKeys(port).allSatisfy(isFree), port != service["spec", "healthCheckNodePort"]?.int {
+                reservePort(port, portProtocol)
                 return port
             }
         }
@@ -303,20 +334,18 @@ extension ServiceAllocation {
             let path: FieldPath = "spec.healthCheckNodePort"
             // Earlier versions stored such Services, and those can still be updated.
             if Self.sharesHealthCheckPort(service), !(old.map(Self.sharesHealthCheckPort) ?? false) {
-                throw invalidError(path, .int(requested), "provided port is already allocated")
+                throw takenError(path, requested)
             }
             return try reserveRequestedPort(requested, "TCP", heldKeys, path)
         }
-        service["spec", "healthCheckNodePort"] = .int(try allocatePort("TCP", preferred: nil, salt: 0))
+        service["spec", "healthCheckNodePort"] = .int(try allocatePort("TCP", salt: 0))
     }
 
-    /// Whether the health check port is also one of the Service's TCP node ports.
+    /// Whether the health check port is also one of the Service's node ports.
     private static func sharesHealthCheckPort(_ service: JSON) -> Bool {
         guard let healthCheckPort = service["spec", "healthCheckNodePort"]?.int, healthCheckPort > 0 else {
             return false
         }
-        return (service["spec", "ports"]?.elements ?? []).contains { port in
-            port["nodePort"]?.int == healthCheckPort && (port["protocol"]?.string ?? "TCP") == "TCP"
-        }
+        return (service["spec", "ports"]?.elements ?? []).contains { $0["nodePort"]?.int == healthCheckPort }
     }
 }
