@@ -5,10 +5,11 @@ set -eu
 root=$1
 toolchain=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
 
-show() { # PATH PLACE: read-only
+# show PATH PLACE: a folder is mounted read-only. A file is copied, because the overlay with which `make test` covers
+# /usr/bin does not show the mounts below it.
+show() {
   mkdir -p "$root$(dirname "$2")"
-  if [ -d "$1" ]; then mkdir -p "$root$2"; else : >"$root$2"; fi
-  mount --bind -o ro "$1" "$root$2"
+  if [ -d "$1" ]; then mkdir -p "$root$2"; mount --bind -o ro "$1" "$root$2"; else cp -L "$1" "$root$2"; fi
 }
 
 mount --bind "$root" "$root"
@@ -31,6 +32,8 @@ else
   name=newcomer path=/usr/local/bin:/usr/bin:/bin
   useradd --create-home --shell /bin/bash $name
   echo "$name ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/$name
+  # git refuses to clone from a lent mirror that belongs to root.
+  [ -z "${LEND:-}" ] || printf '[safe]\n\tdirectory = *\n' >/home/$name/.gitconfig
 fi
 chown -R $name: "$3"
 # This shell stays the first process, which collects the others.
