@@ -15,7 +15,17 @@ struct NodePortTests {
     }
 
     private func service(_ name: String, _ ports: JSON...) -> JSON {
-        ["metadata": ["name": .string(name)], "spec": ["type": "NodePort", "ports": .array(ports)]]
+        [
+            "apiVersion": "v1", "kind": "Service", "metadata": ["name": .string(name)],
+            "spec": ["type": "NodePort", "ports": .array(ports)]
+        ]
+    }
+
+    private static func create(_ service: JSON, on server: TestServer) async -> Int {
+        do {
+            _ = try await server.client.create(.services, namespace: "default", service)
+            return 201
+        } catch { return Int(error.code) }
     }
 
     @Test(arguments: ["UDP", "SCTP"])
@@ -30,6 +40,31 @@ struct NodePortTests {
         #expect(try server.json("POST", services, body: service("b", entry(80, "TCP"))).status == 422)
         #expect(try server.json("DELETE", "\(services)/a").status == 200)
         #expect(try server.json("POST", services, body: second).status == 201)
+        await server.stop()
+    }
+
+    @Test func `one of three concurrent Services gets the node port`() async throws {
+        let server = try await TestServer()
+        for port in Int64(30010)..<30030 {
+            let codes = await withTaskGroup(of: Int.self, returning: [Int].self) { group in
+                for name in ["TCP", "UDP", "SCTP"] {
+                    let body = service("\(name.lowercased())\(port)", entry(80, name, nodePort: port))
+                    group.addTask { await Self.create(body, on: server) }
+                }
+                var codes: [Int] = []
+                for await code in group { codes.append(code) }
+                return codes
+            }
+            #expect(codes.sorted() == [201, 422, 422])
+        }
+        await server.stop()
+    }
+
+    @Test func `a Service can have 2,000 node ports`() async throws {
+        let server = try await TestServer()
+        var large = service("a")
+        large["spec", "ports"] = .array((1...2000).map { entry($0, "UDP", nodePort: 30000 + $0) })
+        #expect(try server.json("POST", services, body: large).status == 201)
         await server.stop()
     }
 

@@ -273,8 +273,7 @@ import Testing
         #expect(ports.count == 2 && Set(ports).count == 2)
         #expect(ports.allSatisfy { (30000...32767).contains($0) })
         #expect(write.object["spec", "healthCheckNodePort"]?.int != nil)
-        // Two guards are for the address, and one is for each protocol of each port.
-        #expect(write.guards.count == 2 + 3 * 3)
+        #expect(write.guards.count == 5)
     }
 
     @Test func `a health check port cannot be a node port of the same Service`() throws {

@@ -109,10 +109,10 @@ struct ServiceAllocation {
 
     private func isFree(_ key: Key) -> Bool { !reservedKeys.contains(key) && view.get(key) == nil }
 
-    /// Adds an allocation record to the transaction, on condition that its key is still absent.
-    private mutating func reserve(_ key: Key) {
+    /// Adds an allocation record to the transaction, on condition that its key, or the range around it, is still absent.
+    private mutating func reserve(_ key: Key, absent range: KeyRange? = nil) {
         guard reservedKeys.insert(key).inserted else { return }
-        guards.append(.absent(key))
+        guards.append(Compare(range: range ?? KeyRange(key), .equal, .modRevision(.zero)))
         effects.append(.put(key, Self.owner(service)))
     }
 
@@ -237,11 +237,11 @@ extension ServiceAllocation {
             && (keys.contains(where: heldKeys.contains) || keys.allSatisfy { view.get($0) == nil })
     }
 
-    /// The guards keep a concurrent write from taking another protocol of the port.
+    /// The first record of a port needs all its protocols to be absent still. One guard covers them, because the size of
+    /// a transaction limits the ports of a Service.
     private mutating func reservePort(_ port: Int64, _ portProtocol: String) {
-        let key: Key = Self.portKey(port, portProtocol)
-        guards += Self.portKeys(port).filter { $0 != key && isFree($0) }.map { .absent($0) }
-        reserve(key)
+        let isFirst: Bool = Self.portKeys(port).allSatisfy(isFree)
+        reserve(Self.portKey(port, portProtocol), absent: isFirst ? .prefix(Self.portKey(port, "")) : nil)
     }
 
     /// As in Kubernetes, entries of a new Service share a node port only if they have the same port. An update may add
