@@ -70,7 +70,7 @@ test: ## test every module and a fail-over, without root; or the tests of FILTER
 test-all: ## every test and the lint; needs root, and installs servers and clients: RELEASE=1 FILTER=regex
 	@sh scripts/test.sh all
 
-test-long: ## all seeds of the simulations, and the tests with servers 30 times under load: REPEAT=n FILTER=regex WHAT="load model twin health adopt"
+test-long: ## all seeds of the simulations, and the tests with servers 30 times under load: REPEAT=n FILTER=regex WHAT="seeds load model twin health adopt"
 	@sh scripts/test-long.sh $(WHAT)
 
 test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual machine; needs make build

@@ -1,7 +1,9 @@
 #!/bin/sh
-# `make test-long`. Arguments choose the parts; the default is all of them, or `load` with FILTER.
-#   load     all seeds of the simulations, and REPEAT runs of each test that waits for servers in its own process.
-#            The simulations and the many processes at a time are the load under which a race shows
+# `make test-long`. Arguments choose the parts; the default is all of them. With FILTER, it is the matching tests of
+# the first two.
+#   seeds    all seeds of the simulations and of the pure tests
+#   load     REPEAT runs of each test that waits for servers in its own process. The many processes at a time are the
+#            load under which a race shows
 #   model    the model of Raft
 #   twin     longer runs of the twin
 #   health   the matrix of health
@@ -9,17 +11,19 @@
 set -eu
 cd "$(dirname "$0")/.."
 export TERN_TEST_LONG=1 RELEASE=1
-parts="load model twin health adopt"
-[ -z "${FILTER:-}" ] || parts=load
+parts="seeds load model twin health adopt"
+[ -z "${FILTER:-}" ] || parts=matching
 for part in "$@"; do
   case $part in
-    load | model | twin | health | adopt) parts=$* ;;
+    seeds | load | model | twin | health | adopt) parts=$* ;;
     *) echo "make test-long: there is no part '$part'" >&2; exit 1 ;;
   esac
 done
 for part in $parts; do
   case $part in
-    load) sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}" ;;
+    matching) sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}" ;;
+    seeds) sh scripts/test.sh all --lane pure --lane seeds ;;
+    load) sh scripts/test.sh all --lane servers --repeat "${REPEAT:-30}" ;;
     model)
       sh scripts/packages.sh model
       sh Tests/Model/run.sh ;;

@@ -17,7 +17,7 @@ CONFORMANCE = "conformance"
 VARIANTS = {
     "sim": ["COUNT=50", "CLUSTER=1 COUNT=100"],
     # Its parts `health` and `adopt` are targets of their own.
-    "test-long": ["WHAT=load", "WHAT=model", "WHAT=twin"],
+    "test-long": ["WHAT=seeds", "WHAT=load", "WHAT=model", "WHAT=twin"],
     "test-tutorial": ["", "PAGE=operate/ingress.md"],
     "test-install": [
         "", "WHAT=survival", "WHAT=fencing", "WHAT=fleet", "WHAT=reboot", "WHAT=routine", "WHAT=rented", "WHAT=manual",
