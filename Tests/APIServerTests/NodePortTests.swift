@@ -1,6 +1,9 @@
 // A node port belongs to one Service, with all protocols.
 import API
 import APIServer
+import KVCore
+import KVReplica
+import Objects
 import TestSupport
 import Testing
 
@@ -40,6 +43,28 @@ struct NodePortTests {
         #expect(try server.json("POST", services, body: service("b", entry(80, "TCP"))).status == 422)
         #expect(try server.json("DELETE", "\(services)/a").status == 200)
         #expect(try server.json("POST", services, body: second).status == 201)
+        await server.stop()
+    }
+
+    @Test func `two stored Services keep their protocols of one node port`() async throws {
+        let server = try await TestServer()
+        #expect(try server.json("POST", services, body: service("a", entry(80, "TCP"))).status == 201)
+        var stored = try server.json("POST", services, body: service("b", entry(80, "UDP", nodePort: 30011))).body
+        stored["spec", "ports"] = [entry(80, "UDP")]
+        let records = "/registry/allocations/nodeport/"
+        let move: [Op] = [
+            .put(StoreKey.object(.services, namespace: "default", name: "b"), StoredObject.encode(stored)),
+            .put(Key(records + "30010/UDP"), Array("default/b".utf8)), .delete(Key(records + "30011/UDP"))
+        ]
+        _ = try await server.replica.propose(Txn(success: move))
+
+        #expect(try server.json("PUT", "\(services)/a", body: service("a", entry(81, "TCP"))).status == 200)
+        #expect(try server.json("PUT", "\(services)/b", body: service("b", entry(81, "UDP"))).status == 200)
+        #expect(try server.json("PUT", "\(services)/a", body: service("a", entry(81, "UDP"))).status == 422)
+        #expect(try server.json("DELETE", "\(services)/a").status == 200)
+        #expect(try server.json("POST", services, body: service("c", entry(80, "TCP"))).status == 422)
+        #expect(try server.json("DELETE", "\(services)/b").status == 200)
+        #expect(try server.json("POST", services, body: service("c", entry(80, "TCP"))).status == 201)
         await server.stop()
     }
 
