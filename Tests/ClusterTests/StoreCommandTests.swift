@@ -21,4 +21,34 @@ extension ClusterTests {
         #expect(try cluster.json("configmap", "missed")["data", "a"]?.string == "b")
         try cluster.kubectl("delete", "configmap", "missed")
     }
+
+    @Test(arguments: ["spec.clusterIPs", "spec.ports[1].nodePort"])
+    func `an undeleted Service loses only what another one has taken`(taken: String) throws {
+        func allocations(_ service: JSON) -> [String: JSON] {
+            let ports = service["spec", "ports"]?.elements ?? []
+            var found = ["spec.clusterIPs": service["spec", "clusterIPs"] ?? .null]
+            for (index, port) in ports.enumerated() { found["spec.ports[\(index)].nodePort"] = port["nodePort"] }
+            return found
+        }
+        let cluster = try cluster()
+        try cluster.kubectl("create", "service", "nodeport", "missed", "--tcp=80:80,81:81,82:82")
+        let service = try cluster.json("service", "missed")
+        let before = allocations(service)
+        try cluster.kubectl("delete", "service", "missed")
+        if taken == "spec.clusterIPs" {
+            let address = try #require(service["spec", "clusterIP"]?.string)
+            try cluster.kubectl("create", "service", "clusterip", "taker", "--tcp=80:80", "--clusterip=\(address)")
+        } else {
+            let port = try #require(before[taken]?.int)
+            try cluster.kubectl("create", "service", "nodeport", "taker", "--tcp=80:80", "--node-port=\(port)")
+        }
+        let revision = try #require(service["metadata", "resourceVersion"]?.string)
+        let output = try cluster.tern("undelete", "service/missed", "-n", "default", "--revision", revision)
+        let after = allocations(try cluster.json("service", "missed"))
+        let changed = before.keys.filter { before[$0] != after[$0] }
+        #expect(changed == [taken])
+        let note = "(\(taken) is \(after[taken]?.text ?? "") instead of \(before[taken]?.text ?? ""))"
+        #expect(output.contains("created  services/default/missed  \(note)"), "\(output)")
+        try cluster.kubectl("delete", "service", "missed", "taker")
+    }
 }

@@ -142,7 +142,9 @@ package struct Undeletion {
             do throws(StatusError) {
                 let created = try await ObjectRestorer.create(step.past.resource, object, client)
                 newUIDs[step.past.tree.uid] = created.uid
-                printLine("created  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? ""))
+                var notes: [String] = step.note.map { [$0] } ?? []
+                if step.past.resource == .services { notes += ServiceUndeletion.changes(from: object, to: created) }
+                printLine("created  \(step.past.key)" + notes.map { "  (\($0))" }.joined())
             } catch {
                 failures += 1
                 printLine("failed   \(step.past.key): \(error.message)")
@@ -159,29 +161,15 @@ private enum ObjectRestorer {
     static func create(
         _ resource: GroupVersionResource, _ object: JSON, _ client: RESTClient
     ) async throws(StatusError) -> JSON {
+        if resource == .services { return try await ServiceUndeletion.create(object, client) }
         let namespace = object.namespace.isEmpty ? nil : object.namespace
         do throws(StatusError) {
             return try await client.create(resource, namespace: namespace, object)
         } catch {
-            if error.isAlreadyExists, resource == .serviceAccounts {
-                // A controller creates the default account of each new namespace. The restored fields are added to it.
-                return try await client.patch(
-                    resource, namespace: namespace, name: object.name, subresource: nil, type: .merge, object)
-            }
-            let isInvalid = error.code == 422
-            guard isInvalid, resource == .services else { throw error }
-            // Probably another Service now has the cluster IP or a node port. Retries without them, so that new ones
-            // are allocated.
-            var withoutAllocations = object
-            if object["spec", "clusterIP"]?.string != "None" {
-                for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] {
-                    withoutAllocations["spec", member] = nil
-                }
-            }
-            var ports: [JSON] = object["spec", "ports"]?.elements ?? []
-            for index in ports.indices { ports[index]["nodePort"] = nil }
-            withoutAllocations["spec", "ports"] = .array(ports)
-            return try await client.create(resource, namespace: namespace, withoutAllocations)
+            guard error.isAlreadyExists, resource == .serviceAccounts else { throw error }
+            // A controller creates the default account of each new namespace. The restored fields are added to it.
+            return try await client.patch(
+                resource, namespace: namespace, name: object.name, subresource: nil, type: .merge, object)
         }
     }
 }
