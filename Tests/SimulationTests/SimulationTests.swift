@@ -44,6 +44,14 @@ func `every guarantee holds, and every cluster recovers`(_ weather: Weather) {
     #expect(sum.violation == nil, "\(sum)")
 }
 
+/// Few worlds show this. If a change moves the seeds, find others by the line of the trace.
+@Test(arguments: [(639, 8_000, .mixed), (10_189, 1_200, .mixed), (29, 8_000, .storm)] as [(UInt64, Int, Weather)])
+func `a voter that lost its mark waits for an absent voter`(seed: UInt64, steps: Int, weather: Weather) {
+    let report = Simulation.run(seed: seed, steps: steps, weather: weather, trace: true)
+    #expect(report.violation == nil)
+    #expect(report.trace.contains { $0.hasSuffix("has waited for the absent voter") })
+}
+
 @Test func `the same seed gives the same trace`() {
     for seed in [3, 17, 99] as [UInt64] {
         let first = Simulation.run(seed: seed, steps: 5_000), second = Simulation.run(seed: seed, steps: 5_000)

@@ -74,6 +74,8 @@ struct World {
     var lowUntil: UInt64 = 0
     /// A machine that is absent for now.
     var gone: Int?
+    /// Other hosts whose marks became unreadable during that absence.
+    var markless: [PeerID] = []
     /// Cuts that wait for their end, by the number of their heal event.
     var cuts: [[(from: Int, to: Int)]] = []
     let keepsTrace: Bool

@@ -1,7 +1,7 @@
-// The third phase: one machine is absent while there is no other fault, and the rest must serve without it. With a
-// witness, a machine with data is lost: the others, the witness among them, must have every acknowledged write. Then
-// the machine that is left with the witness loses its power, and must recover by itself. At last the lost machine
-// returns.
+// The third phase: one machine is absent, and the rest must serve without it. Like any crash, its end may damage as
+// many logs as a quorum can do without. With a witness, a machine with data is lost: the others, the witness among
+// them, must have every acknowledged write. Then the machine that is left with the witness loses its power, and must
+// recover by itself. At last the lost machine returns.
 
 import KVCore
 import Raft
@@ -82,9 +82,21 @@ extension World {
         recoverClients("after the last machine with data lost its power")
     }
 
+    /// The absent machine may be a candidate that holds a vote which this voter has forgotten (docs/decisions/0052).
+    /// So the voter must catch up, but must not count before that machine is back.
+    func mustAwaitAbsent(_ host: Host) -> Bool {
+        markless.contains(host.id) && leader.flatMap { hosts[$0].life?.raft.configuration.isVoter(host.id) } == true
+    }
+
     private mutating func returnGone() {
         guard report.violation == nil, let position = gone else { return }
-        gone = nil
+        for host in hosts where mustAwaitAbsent(host) {
+            guard host.life?.raft.mayHaveLostItsDisk == true else {
+                return fail("host \(host.id): counts again, though \(hosts[position].id) has not confirmed the leader")
+            }
+            if keepsTrace { note("\(host.id) has waited for the absent voter") }
+        }
+        (gone, markless) = (nil, [])
         if mayBoot(position) { boot(position) }
         recoverClients("with all machines again")
     }

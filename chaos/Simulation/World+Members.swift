@@ -54,6 +54,7 @@ extension World {
         let kind = kinds[Int(below(UInt64(kinds.count)))]
         guard hosts[position].withDisk({ $0.rot(kind) }) else { return }
         report.count(kind)
+        if kind == .unreadableMarks, let gone, gone != position { markless.append(hosts[position].id) }
         if damaged > 0 { report.count(.damagedTogether) }
         if ended?.isLeader == true { report.count(.damagedLeaders) }
         if keepsTrace { note("damage \(hosts[position].id)") }

@@ -64,8 +64,8 @@ extension World {
 
     private func isLevel(_ host: Host, with leader: Host.Life) -> Bool {
         guard leader.raft.configuration.contains(host.id), host.id != gone.map({ hosts[$0].id }) else { return true }
-        guard let life = host.life, !life.raft.hasLostItsLog, !life.core.isQuarantined, !host.isReadingState,
-            life.core.state.appliedIndex == leader.core.state.appliedIndex
+        guard let life = host.life, !life.raft.hasLostItsLog || mustAwaitAbsent(host), !life.core.isQuarantined,
+            !host.isReadingState, life.core.state.appliedIndex == leader.core.state.appliedIndex
         else { return false }
         return host.isWitness
             || life.core.state.stateHash == leader.core.state.stateHash && life.watched == life.core.state.revision
