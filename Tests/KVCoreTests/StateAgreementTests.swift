@@ -103,6 +103,27 @@ extension ReplicaLab {
     #expect(condemned == 1 && lab.cores[other].isQuarantined)
 }
 
+@Test func `a member gets a verdict on its state only after its log has matched the leader's`() {
+    var lab = ReplicaLab.agreeing(3)
+    lab.cut = [2]
+    let leader = lab.elect()
+    lab.write(20, at: leader)
+    let index = LogIndex(lab.cores[leader].state.appliedIndex.rawValue / 8 * 8)
+    let member = lab.cores[2].id, term = lab.cores[leader].raft.term
+    func judged(after message: PeerMessage) -> [PeerID] {
+        lab.cores[leader].receive(message, from: member)
+        lab.tell(leader, 10)
+        var judged: [PeerID] = []
+        while let output = lab.cores[leader].takeOutput() {
+            for envelope in output.messages { if case .stateVerdict = envelope.message { judged.append(envelope.to) } }
+        }
+        return judged
+    }
+    #expect(judged(after: .stateReport(index, hash: 1)) == [])
+    let answer = Message(from: member, to: lab.cores[leader].id, term: term, .appendResponse(.init(index: index)))
+    #expect(judged(after: .raft(answer)) == [member])
+}
+
 @Test func `two members with different states raise an alarm and serve on`() {
     var lab = ReplicaLab.agreeing(2)
     let leader = lab.elect()

@@ -372,6 +372,7 @@ package struct ReplicaCore: Sendable {
         guard tick(atMost: .max) > 0 else { return }
         expireProposals()
         expireReads()
+        receiveEarlyReports()
         runLeaderTasks()
         tickSnapshots()
         requestStateIfQuarantined()

@@ -39,6 +39,8 @@ struct StateAgreement: Sendable {
     private var own: [(index: LogIndex, hash: UInt64)] = []
     /// On the leader: the state hashes that the members reported, by entry, oldest first.
     private var reports: [(index: LogIndex, hashes: [PeerID: UInt64], hasRaisedAlarm: Bool)] = []
+    /// On the leader: the last report of each member that has acknowledged no entry in this term yet.
+    var earlyReports: [PeerID: (index: LogIndex, hash: UInt64)] = [:]
     /// On the leader: the entry at which no majority agreed on a hash, if none has agreed since.
     private(set) var undecidedAt: LogIndex?
     /// The time since which this replica's state is quarantined; nil while the state is good.
@@ -61,6 +63,7 @@ struct StateAgreement: Sendable {
 
     mutating func forgetReports() {
         reports = []
+        earlyReports = [:]
         undecidedAt = nil
     }
 
@@ -169,6 +172,10 @@ extension ReplicaCore {
             leaderTasks.needsStateComparison = true
             return
         }
+        // Until the logs have matched, the member may hold another history, even under the same terms.
+        guard !raft.followers.contains(where: { $0.id == peer && $0.match == .zero }) else {
+            return stateAgreement.earlyReports[peer] = (index, hash)
+        }
         if index <= state.appliedIndex, peer != id, stateAgreement.hash(at: index) == nil {
             leaderTasks.needsStateComparison = true
         }
@@ -180,6 +187,15 @@ extension ReplicaCore {
                 output.messages.append(Envelope(to: member, .stateVerdict(index, hash: majorityHash)))
             }
             if minority.contains(id) { receiveVerdict(index, majorityHash) }
+        }
+    }
+
+    /// On the leader: takes up the reports of members whose logs have matched since they reported.
+    mutating func receiveEarlyReports() {
+        guard !stateAgreement.earlyReports.isEmpty else { return }
+        for follower in raft.followers where follower.match > .zero {
+            guard let report = stateAgreement.earlyReports.removeValue(forKey: follower.id) else { continue }
+            receiveStateHash(report.index, report.hash, from: follower.id)
         }
     }
 
