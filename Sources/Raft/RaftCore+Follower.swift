@@ -42,7 +42,10 @@ extension RaftCore {
     /// damaged until the lost entries are fetched again.
     private mutating func learnCommit(_ index: LogIndex) {
         guard lostThroughIndex == nil else { return }
-        guard index <= log.last.index else { return lostThroughIndex = index }
+        guard index <= log.last.index else {
+            lossReporter = leader.map { ($0, term) }
+            return lostThroughIndex = index
+        }
         // A peer that started with an empty disk may have acknowledged other entries at this index before it lost its
         // disk.
         guard !mayHaveLostItsDisk || log.term(at: index) == term else { return }

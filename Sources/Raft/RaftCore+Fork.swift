@@ -25,6 +25,8 @@ extension RaftCore {
             fork = Fork(leader: message.from, term: term, index: index, context: forwardedReads.nextContext)
             forwardedReads.nextContext += 1
             becomeFollower(term: term, leader: nil, keepsTimer: true)
+            // The entries of another history never arrive, so a peer that waited for them would never vote again.
+            if let lossReporter, lossReporter == (message.from, term) { lostThroughIndex = nil }
             // A sole voter would elect itself, and serve beside that leader.
             if configuration.allVoters == [id] { stopAsForked() }
         }

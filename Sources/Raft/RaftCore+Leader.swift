@@ -76,7 +76,9 @@ extension RaftCore {
     /// the number of the heartbeat round and a lease promise, if the follower gave one (see `ReadRound`).
     private mutating func handleHeartbeatResponse(round response: UInt64, at position: Int) {
         let last = log.last.index, round = ReadRound.number(response)
-        if round <= leaderState.reads.round {
+        // A witness compares no lineage, so it may dispute this leader at any time before their logs have matched.
+        let mayConfirm = !leaderState.progress[position].isWitness || leaderState.progress[position].match > .zero
+        if mayConfirm, round <= leaderState.reads.round {
             leaderState.progress[position].round = max(leaderState.progress[position].round, round)
             recordPromise(response, at: position)
         }
@@ -239,11 +241,11 @@ extension RaftCore {
 
 extension RaftCore {
     /// Reports a new connection to a peer, which may run on another disk than before. A leader repeats its first entry,
-    /// so that the peer compares the lineage in it before it takes or confirms anything else.
+    /// so that the peer compares it with its log before it takes or confirms anything else.
     package mutating func connected(to peer: PeerID) {
-        guard isLeader, let position = leaderState.position(of: peer), !leaderState.progress[position].isWitness else {
-            return
-        }
+        guard isLeader, let position = leaderState.position(of: peer),
+            leaderState.termStart <= sendLimit(leaderState.progress[position])
+        else { return }
         send(to: peer, openingAppend)
     }
 

@@ -50,8 +50,10 @@ package struct RaftCore: Sendable {
     /// The number of campaigns that the current connection-loss hint has started.
     var earlyCampaignAttempts = 0
     /// Set when the log has lost entries up to this index. This peer neither votes nor campaigns until its commit index
-    /// reaches it.
+    /// reaches it, or until it disputes `lossReporter`.
     var lostThroughIndex: LogIndex?
+    /// The leader whose commit index set `lostThroughIndex`; nil if the disk showed the damage.
+    var lossReporter: (leader: PeerID, term: Term)?
     /// True from a start with an empty disk until this peer has caught up (see `Restored.mayHaveLostItsDisk`). The
     /// shell keeps the flag on disk until the entries with which the peer caught up are saved.
     package internal(set) var mayHaveLostItsDisk: Bool

@@ -98,6 +98,22 @@ import Testing
         #expect(lab.output.last == "3 read 1 at 3" && lab.peers[three]?.core?.fault == nil)
     }
 
+    @Test(arguments: [false, true])
+    func `a dispute ends the wait for that leader's entries, unless the disk shows damage`(isDamaged: Bool) {
+        var lab = cluster()
+        if isDamaged { lab.boot(three, lostThroughIndex: LogIndex(50)) }
+        func hear(_ body: Message.Body, term: UInt64) {
+            lab.with(three) { $0.step(Message(from: one, to: three, term: Term(term), body)) }
+        }
+        let shared = EntryID(index: LogIndex(3), term: Term(1)), other = EntryID(index: LogIndex(2), term: Term(5))
+        hear(.append(.init(previous: shared, entries: [], commit: shared.index)), term: 1)
+        hear(.heartbeat(commit: LogIndex(50), round: 1), term: 9)
+        #expect(lab.peers[three]?.core?.hasLostItsLog == true)
+        hear(.append(.init(previous: other, entries: [], commit: .zero)), term: 9)
+        #expect(lab.peers[three]?.core?.leadership.leader == nil)
+        #expect(lab.peers[three]?.core?.hasLostItsLog == isDamaged)
+    }
+
     @Test func `a sole voter from an old copy stops when the later members' leader contradicts it`() {
         var lab = Lab()
         lab.add(one, Configuration(voters: [one]))

@@ -52,6 +52,12 @@ func `a voter that lost its mark waits for an absent voter`(seed: UInt64, steps:
     #expect(report.trace.contains { $0.hasSuffix("has waited for the absent voter") })
 }
 
+/// In 10205 and 12534, a member misses a leader's first entry. Otherwise, a witness goes back under a frozen leader.
+@Test(arguments: [934, 1_698, 1_955, 10_205, 10_215, 12_534] as [UInt64])
+func `a rollback ends with one history that serves`(seed: UInt64) {
+    #expect(Simulation.run(seed: seed, steps: 1_200).violation == nil)
+}
+
 @Test func `the same seed gives the same trace`() {
     for seed in [3, 17, 99] as [UInt64] {
         let first = Simulation.run(seed: seed, steps: 5_000), second = Simulation.run(seed: seed, steps: 5_000)
