@@ -11,6 +11,24 @@ extension ClusterTests {
         #expect(!output.contains("it goes on"))
     }
 
+    @Test func `the history has each loss of a node, however short`() async throws {
+        let cluster = try cluster()
+        func status(_ ready: String) -> String {
+            #""status":{"conditions":[{"type":"Ready","status":"\#(ready)","reason":"Blink"}]}"#
+        }
+        let node = #"{"apiVersion":"v1","kind":"Node","metadata":{"name":"blink"},"spec":{"unschedulable":true},"#
+        try cluster.shell("echo '\(node)\(status("True"))}' | kubectl create -f -")
+        for ready in ["False", "True", "False", "True", "False", "True"] {
+            try cluster.kubectl("patch", "node", "blink", "--subresource=status", "-p", "{\(status(ready))}")
+        }
+        try cluster.kubectl("delete", "node", "blink")
+        try await cluster.eventually("three losses and three returns", seconds: 30) {
+            let lines = try cluster.tern("history").split(separator: "\n")
+            return lines.count { $0.contains("Node blink reports that it is not ready: Blink") } == 3
+                && lines.count { $0.contains("Node blink is ready again") } == 3
+        }
+    }
+
     @Test func `the leader is killed, writes go on, and it comes back`() async throws {
         let cluster = try cluster()
         try cluster.kubectl("create", "configmap", "before")

@@ -2,10 +2,11 @@
 // The handlers are called on every master, in the order of the changes, and must not block.
 
 extension Caches {
-    /// Calls the handler when a node is added or deleted, or changes its readiness or its version.
-    package func onNodeChange(_ handler: @escaping @Sendable () -> Void) {
-        nodes.onChange { _, old, new in
-            if old?.ready != new?.ready || old?.kubeletVersion != new?.kubeletVersion { handler() }
+    /// Calls the handler when a node is added or deleted, or changes its readiness or its version. The handler
+    /// gets its name, and the node unless it is deleted.
+    package func onNodeChange(_ handler: @escaping @Sendable (String, NodeView?) -> Void) {
+        nodes.onChange { name, old, new in
+            if old?.ready != new?.ready || old?.kubeletVersion != new?.kubeletVersion { handler(name, new) }
         }
     }
 

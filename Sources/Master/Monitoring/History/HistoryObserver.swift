@@ -13,10 +13,13 @@ import Synchronization
 final class HistoryObserver: Sendable {
     /// The newest evictions that a master keeps. Older ones are missing from the counts if no leader took them in time.
     private static let evictionsMax: Int = 4096
+    /// The same for changes of nodes. Only the leader takes them, so the other masters reach this limit.
+    private static let nodeChangesMax: Int = 1024
 
     /// What the caches have reported since the leader last asked.
     struct News: Sendable {
-        var haveNodesChanged: Bool = false
+        /// Each state that a node took, oldest first. A deleted node has none.
+        var nodeChanges: [(name: String, node: NodeSighting?, time: Int64)] = []
         var hasEvictions: Bool = false
     }
 
@@ -43,7 +46,14 @@ final class HistoryObserver: Sendable {
 
     func follow(_ caches: Caches) {
         replica.onLeadership { [self] role in observe(role: role) }
-        caches.onNodeChange { [self] in news.withLock { $0.haveNodesChanged = true } }
+        caches.onNodeChange { [self] name, node in
+            news.withLock { news in
+                if news.nodeChanges.count >= 2 * Self.nodeChangesMax {
+                    news.nodeChanges.removeFirst(Self.nodeChangesMax)
+                }
+                news.nodeChanges.append((name, node.map(HistoryRecorder.sighting), HistoryStore.now))
+            }
+        }
         caches.onRemoval { [self] pod, removal in
             let incident = NodeIncident(
                 evicted: pod.key, from: pod.nodeName, isFenced: removal == .fence,

@@ -174,7 +174,12 @@ struct HistoryRecorder {
     private mutating func observeNodes() {
         let caches: Caches = master.surroundings.caches
         let (news, now): (HistoryObserver.News, Int64) = (master.observer.takeNews(), HistoryStore.now)
-        if news.haveNodesChanged || !hasReadCaches {
+        // The changes before the first round may be in the history already, from an earlier leader.
+        for (name, node, time) in news.nodeChanges where hasReadCaches {
+            if let node { history.observe(node, now: time) } else { history.forget(node: name) }
+        }
+        // The queue of changes is bounded, so the cache has the last word.
+        if !news.nodeChanges.isEmpty || !hasReadCaches {
             history.observe(nodes: caches.nodes.all.map(Self.sighting), now: now)
         }
         history.observe(repairs: repairs.waiting.withLock { exchange(&$0, with: []) }, now: now)
@@ -185,7 +190,7 @@ struct HistoryRecorder {
         hasReadCaches = true
     }
 
-    private static func sighting(_ node: NodeView) -> NodeSighting {
+    static func sighting(_ node: NodeView) -> NodeSighting {
         let readiness: NodeSighting.Readiness =
             switch node.ready {
             case "True": .ready

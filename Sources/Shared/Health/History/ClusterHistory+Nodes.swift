@@ -64,10 +64,12 @@ extension ClusterHistory {
     package mutating func observe(nodes: [NodeSighting], now: Int64) {
         for node in nodes { observe(node, now: now) }
         let present: Set<String> = Set(nodes.map(\.name))
-        for name in names(in: .nodes) where !present.contains(name) { self[.nodes, name] = nil }
+        for name in names(in: .nodes) where !present.contains(name) { forget(node: name) }
     }
 
-    private mutating func observe(_ node: NodeSighting, now: Int64) {
+    package mutating func forget(node name: String) { self[.nodes, name] = nil }
+
+    package mutating func observe(_ node: NodeSighting, now: Int64) {
         let name: String = node.name
         let problem: String? =
             switch node.readiness {
