@@ -56,7 +56,12 @@ extension RaftCore {
                 response.index, hint: possibleMatch, hasLostItsLog: response.hasLostItsLog, committed: commitIndex)
             return
         }
-        guard response.index <= log.last.index else { return }
+        guard response.index <= log.last.index else {
+            // This term had another leadership. A witness that has compacted its log cannot notice that, and would
+            // confirm this leader without ever storing an entry for it. So an election must decide.
+            if leaderState.progress[position].isWitness { becomeFollower(term: term, leader: nil) }
+            return
+        }
         leaderState.progress[position].accept(response.index, base: log.base.index)
         advanceCommitIndex()
         continueTransfer()

@@ -53,7 +53,7 @@ func `a voter that lost its mark waits for an absent voter`(seed: UInt64, steps:
 }
 
 /// In 10205 and 12534, a member misses a leader's first entry. Otherwise, a witness goes back under a frozen leader.
-@Test(arguments: [934, 1_698, 1_955, 10_205, 10_215, 12_534] as [UInt64])
+@Test(arguments: [934, 1_698, 1_955, 4_303, 10_205, 10_215, 12_534] as [UInt64])
 func `a rollback ends with one history that serves`(seed: UInt64) {
     #expect(Simulation.run(seed: seed, steps: 1_200).violation == nil)
 }
