@@ -18,6 +18,14 @@ extension ClusterTests {
         }
         let node = #"{"apiVersion":"v1","kind":"Node","metadata":{"name":"blink"},"spec":{"unschedulable":true},"#
         try cluster.shell("echo '\(node)\(status("True"))}' | kubectl create -f -")
+        // An earlier test may have caused an election, and a new leader takes a round to begin.
+        var version = 0
+        try await cluster.eventually("the history follows the node") {
+            version += 1
+            let change = #"{"status":{"nodeInfo":{"kubeletVersion":"v\#(version)"}}}"#
+            try cluster.kubectl("patch", "node", "blink", "--subresource=status", "-p", change)
+            return try cluster.tern("history").contains("Node blink changed from")
+        }
         for ready in ["False", "True", "False", "True", "False", "True"] {
             try cluster.kubectl("patch", "node", "blink", "--subresource=status", "-p", "{\(status(ready))}")
         }
