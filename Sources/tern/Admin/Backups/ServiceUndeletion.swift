@@ -3,7 +3,7 @@ import API
 import APIClient
 
 enum ServiceUndeletion {
-    /// What the API server allocates to a Service that does not state it.
+    /// An address or a port of a Service. The API server chooses one if the Service names none.
     private enum Allocation {
         case clusterIPs, healthCheckNodePort
         case nodePort(index: Int)
@@ -47,7 +47,7 @@ enum ServiceUndeletion {
         }
     }
 
-    /// After each refusal, gives up the allocations that the refusal names, or all if it names none, as a policy's does.
+    /// Retries without the allocations that a refusal names. If the refusal names none, the retry drops them all.
     static func create(_ service: JSON, _ client: RESTClient) async throws(StatusError) -> JSON {
         var wanted: JSON = service
         while true {
