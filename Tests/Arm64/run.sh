@@ -27,9 +27,11 @@ for part in "$@"; do
     tests)
       build ternPackageTests
       bundle=$(sh packaging/arm64/emulate.sh $built/ternPackageTests.xctest)
-      # The skipped test needs a server that makes a snapshot faster than its client reads it.
+      # The first skipped test needs a server that makes a snapshot faster than its client reads it. The second needs
+      # the size of a TCP segment, but qemu passes on only the first four bytes of the socket option TCP_INFO.
       TERN_TEST_BUILD=$(dirname "$program") python3 scripts/runner "$bundle" .build/arm64/test \
-        --skip 'its buffer does not fit on the disk' ${FILTER:+--filter "$FILTER"} ;;
+        --skip 'its buffer does not fit on the disk' --skip 'each keep-alive fill a packet' \
+        ${FILTER:+--filter "$FILTER"} ;;
     masters)
       unshare --net sh -c 'ip link set lo up && exec "$@"' sh \
         python3 -B Tests/Arm64/masters.py "$(realpath "${PROGRAM:-.build/release/tern}")" "$program" ;;
