@@ -19,10 +19,7 @@ package final class ChildProcess {
     package var log: String { Shell.run("tail -n 200 \(logPath)") }
 
     /// Whether the process has ended, also by itself.
-    package var isGone: Bool {
-        let isAlive = "grep -q '^State:[[:space:]]*[^Z[:space:]]' /proc/\(process)/status 2> /dev/null"
-        return process.isEmpty || !Shell.run("\(isAlive) && echo on").hasPrefix("on")
-    }
+    package var isGone: Bool { process.isEmpty || !Shell.run("\(Shell.isAlive(process)) && echo on").hasPrefix("on") }
 
     /// For signals after which the process lives on.
     package func signal(_ signal: String) { if !process.isEmpty { _ = Shell.run("kill -\(signal) \(process)") } }

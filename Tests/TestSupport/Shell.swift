@@ -15,8 +15,14 @@ package enum Shell {
 
     /// Signals a process and waits for its end. A zombie, whose starter is gone, counts as ended.
     package static func end(_ process: String, _ signal: String = "TERM") {
-        let isAlive = "grep -q '^State:[[:space:]]*[^Z[:space:]]' /proc/\(process)/status 2> /dev/null"
-        _ = run("kill -\(signal) \(process); while \(isAlive); do sleep 0.02; done")
+        _ = run("kill -\(signal) \(process); while \(isAlive(process)); do sleep 0.02; done")
+    }
+
+    /// A command that succeeds while the process runs. A process is a zombie once its first thread has ended, but it
+    /// keeps its locks and ports until the last one has.
+    static func isAlive(_ process: String) -> String {
+        let running = "^(State:[[:space:]]*[^Z[:space:]]|Threads:[[:space:]]*([2-9]|1[0-9]))"
+        return "grep -qE '\(running)' /proc/\(process)/status 2> /dev/null"
     }
 
     /// Whether the command succeeds within a minute, with repeated attempts. A command that may hang needs a time limit
