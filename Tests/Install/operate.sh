@@ -47,7 +47,7 @@ eventually 60 kubectl wait node one --for=condition=Ready --timeout=1s
 eventually 60 on two tern doctor
 ask one >/dev/null
 
-step "a machine is switched off in order: its pods get the time to end"
+step "a machine is switched off in order: it tells load balancers, and its pods get the time to end"
 on two sh -c 'echo "TERN_WORKER_OPTIONS=\"--shutdown-grace-period 30s --shutdown-grace-period-critical-pods 5s\"" >>/etc/tern/worker.env
   systemctl restart tern-worker'
 kubectl apply -f - >/dev/null <<'POD'
@@ -67,13 +67,21 @@ POD
 eventually 60 kubectl wait pod/slow --for=condition=Ready --timeout=1s
 eventually 20 on two sh -c 'systemd-inhibit --list --no-pager | grep -q kubelet'
 server=one
+proxy_answers() { # PATH STATUS: what a load balancer hears from machine two
+  on one timeout 2 bash -c "exec 3<>/dev/tcp/10.99.0.2/10256; printf 'GET $1 HTTP/1.0\r\n\r\n' >&3; head -n 1 <&3" \
+    | grep "^HTTP/1.. $2 "
+}
+eventually 20 proxy_answers /healthz 200
 on two systemctl poweroff
+eventually 20 proxy_answers /healthz 503
+eventually 0 proxy_answers /livez 200
 eventually 150 test ! -d "/proc/$(cat "$work/two.pid")"
 grep -q yes "$work/two/var/lib/slow/ended" || fail "the pod did not end in order"
 power_off two                                            # what is left of it outside the machine
 boot two 10.99.0.2
 eventually 60 kubectl wait node two --for=condition=Ready --timeout=1s
 eventually 60 on two tern doctor
+eventually 20 proxy_answers /healthz 200
 
 step "the package is removed from a machine: nothing of it runs there"
 leftover() { # what still runs on machine three

@@ -222,7 +222,7 @@ package final class ProxyNode: Sendable {
     /// Opens the ports after the first update of the rules, because a balancer would count a 503 against the node.
     private func serveStatus(_ services: ServiceAgent) async throws {
         while !services.hasSynced { try await Task.sleep(for: .milliseconds(10)) }
-        let servers = await ProxyStatus.start(configuration, services, group, logger)
+        let servers = await ProxyStatus.start(configuration, services, correspondent, group, logger)
         await Self.awaitCancellation()
         for server in servers { await server.stop(grace: .milliseconds(100)) }
     }

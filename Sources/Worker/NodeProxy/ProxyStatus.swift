@@ -7,12 +7,14 @@ import NodeSetup
 
 struct ProxyStatus: HTTPService {
     let services: ServiceAgent
+    let correspondent: Correspondent
     let servesMetrics: Bool
     let started: Int64 = wallMilliseconds()
 
     /// If another program proxies Services, the ports stay free for it. A port that is in use is logged and left out.
     static func start(
-        _ configuration: WorkerConfiguration, _ services: ServiceAgent, _ group: any EventLoopGroup, _ logger: Logger
+        _ configuration: WorkerConfiguration, _ services: ServiceAgent, _ correspondent: Correspondent,
+        _ group: any EventLoopGroup, _ logger: Logger
     ) async -> [HTTPServer] {
         guard configuration.proxiesServices else { return [] }
         var servers: [HTTPServer] = []
@@ -22,7 +24,9 @@ struct ProxyStatus: HTTPService {
         ] {
             let server = HTTPServer(
                 configuration: HTTPServerConfiguration(host: host, port: port),
-                service: ProxyStatus(services: services, servesMetrics: port == configuration.proxyStatusPort),
+                service: ProxyStatus(
+                    services: services, correspondent: correspondent,
+                    servesMetrics: port == configuration.proxyStatusPort),
                 group: group, logger: logger)
             do {
                 _ = try await server.start()
@@ -40,8 +44,12 @@ struct ProxyStatus: HTTPService {
             return send(200, MetricsRegistry.contentType, services.metrics.registry.render())
         }
         if request.path == "/proxyMode" { return send(200, "text/plain; charset=utf-8", "nftables") }
-        guard let (status, body) = services.health.httpResponse(request.path, at: wallMilliseconds(), started: started)
-        else { return send(404, "text/plain; charset=utf-8", "404 page not found\n") }
+        var health = services.health
+        // Balancers should leave before the machine is off. kube-proxy does not tell them.
+        if correspondent.orders.isStopping { health.isNodeEligible = false }
+        guard let (status, body) = health.httpResponse(request.path, at: wallMilliseconds(), started: started) else {
+            return send(404, "text/plain; charset=utf-8", "404 page not found\n")
+        }
         send(status, "application/json", body, more: [("x-content-type-options", "nosniff")])
     }
 }

@@ -140,7 +140,8 @@ package final class WorkerNode: Sendable {
     /// The impairment that an earlier worker has found holds until this one's trials have outcomes.
     private func giveOrders(_ orders: inout NodeProxyOrders, _ kubelet: Kubelet) {
         orders.impairment = board.trialImpairment ?? orders.impairment
-        orders.stepsAside = fence.isCutOff() || kubelet.isShuttingDown
+        orders.isStopping = kubelet.isShuttingDown
+        orders.stepsAside = fence.isCutOff() || orders.isStopping
     }
 
     /// Returns the task that polls the masters for their addresses and for the cluster's current CAs and token key.

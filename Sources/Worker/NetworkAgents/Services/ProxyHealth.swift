@@ -19,8 +19,8 @@ package struct ProxyHealth: Sendable {
     var lastUpdated: Int64?
     /// When the oldest change that is not applied yet was seen; nil if there is none.
     var oldestPendingChangeAt: Int64?
-    /// False if the node is being deleted, or the cluster autoscaler has marked it for deletion.
-    var isNodeEligible = true
+    /// False if the node stops or is being deleted, or the cluster autoscaler has marked it for deletion.
+    package var isNodeEligible: Bool = true
     /// The cluster's IP families. The response has an entry for each, all with the same status.
     package var families: [IPFamily] = [.v4]
 

@@ -39,7 +39,7 @@ package struct WorkerTeardown {
         let namespaces: [String] = Self.podNamespaces()
         let logger = Logger(label: "tern.worker")
         // The node proxy serves the pods until they have ended.
-        NodeProxyLink(logger: logger).order { $0.stepsAside = true }
+        NodeProxyLink(logger: logger).order { ($0.isStopping, $0.stepsAside) = (true, true) }
         var leftovers = killProcesses(graceSeconds)
         NodeProxyProcesses(dataDirectory: dataDirectory).endAll(logger)
         func attempt(_ step: () throws -> Void) {

@@ -25,6 +25,9 @@ package struct NodeProxyOrders: Hashable, Sendable {
     package var impairment: UInt8 = 0
     /// Whether other nodes should announce the addresses of load balancers, because this one is cut off or stops.
     package var stepsAside: Bool = false
+    /// Whether the node stops, so that its health check fails. A cut-off node only steps aside: all nodes may be cut
+    /// off at once, and an outside balancer would then use none.
+    package var isStopping: Bool = false
 
     package init() {}
 
@@ -34,6 +37,7 @@ package struct NodeProxyOrders: Hashable, Sendable {
         }
         (pods, trialPod) = (Set(addresses("pods")), addresses("trialPod"))
         (impairment, stepsAside) = (UInt8(clamping: tree["impairment"]?.int ?? 0), tree["stepsAside"] == true)
+        isStopping = tree["isStopping"] == true
         silence = Silence(
             nodes: Set((tree["silentNodes"]?.elements ?? []).compactMap(\.string)), until: tree["silentUntil"]?.int ?? 0
         )
@@ -46,7 +50,7 @@ package struct NodeProxyOrders: Hashable, Sendable {
             "pods": .array(pods.sorted().map { .string($0.description) }),
             "trialPod": .array(trialPod.map { .string($0.description) }), "impairment": .int(Int64(impairment)),
             "stepsAside": .bool(stepsAside), "silentNodes": .array(silence.nodes.sorted().map { .string($0) }),
-            "silentUntil": .int(silence.until)
+            "silentUntil": .int(silence.until), "isStopping": .bool(isStopping)
         ]
     }
 }
