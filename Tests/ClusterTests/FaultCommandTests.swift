@@ -51,7 +51,7 @@ struct FaultCommandTests {
             let last = try await freeze()
             try user.tern("down")
             try await eventually("the command ends") {
-                !Shell.run("grep -q '^State:.[^Z]' /proc/\(last)/status").isEmpty
+                !Shell.run(Shell.isAlive("\(last)")).isEmpty
             }
             #expect(try Files.text("\(user.folder)/said").contains("another command has ended it"))
         }

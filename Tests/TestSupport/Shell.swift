@@ -20,7 +20,7 @@ package enum Shell {
 
     /// A command that succeeds while the process runs. A process is a zombie once its first thread has ended, but it
     /// keeps its locks and ports until the last one has.
-    static func isAlive(_ process: String) -> String {
+    package static func isAlive(_ process: String) -> String {
         let running = "^(State:[[:space:]]*[^Z[:space:]]|Threads:[[:space:]]*([2-9]|1[0-9]))"
         return "grep -qE '\(running)' /proc/\(process)/status 2> /dev/null"
     }

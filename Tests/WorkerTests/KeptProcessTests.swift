@@ -52,4 +52,18 @@ import Testing
             #expect(Subprocess.wait(for: third) == 128 + SIGKILL)
         }
     }
+
+    @Test(.timeLimit(.minutes(3))) func `a program runs until its last thread has ended`() async throws {
+        let program = """
+            import ctypes, threading, time
+            threading.Thread(target=time.sleep, args=[1000]).start()
+            ctypes.CDLL(None).pthread_exit(None)
+            """
+        let pid = try Subprocess.launch(["python3", "-c", program], log: "/dev/null")
+        try await eventually("the first thread ends") { try Files.text("/proc/\(pid)/status").contains("zombie") }
+        #expect(TrackedProcess.startTime(of: pid) != nil)
+        kill(pid, SIGKILL)
+        try await eventually("the program ends") { TrackedProcess.startTime(of: pid) == nil }
+        #expect(Subprocess.wait(for: pid) == 128 + SIGKILL)
+    }
 }

@@ -46,9 +46,10 @@ package struct TrackedProcess: Sendable {
 
     private static func startTime(in text: String) -> String? {
         guard let nameEnd = text.lastIndex(of: ")") else { return nil }
-        // Counted from the `)` that ends the program's name, field 1 is the state (Z: zombie) and 20 the start time.
+        // Counted from the `)` that ends the program's name, field 1 is the state (Z: zombie), 18 the number of
+        // threads and 20 the start time. A zombie keeps its locks and ports until its last thread has ended.
         let fields = text[nameEnd...].split(separator: " ")
-        guard fields.count > 20, fields[1] != "Z" else { return nil }
+        guard fields.count > 20, fields[1] != "Z" || (Int(fields[18]) ?? 0) > 1 else { return nil }
         return String(fields[20])
     }
 
