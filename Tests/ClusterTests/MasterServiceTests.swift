@@ -55,6 +55,42 @@ import Testing
         masters.remove()
     }
 
+    @Test(.timeLimit(.minutes(5)))
+    func `a master that yields to the others tells each client to retry whose request it ends early`() async throws {
+        let masters = try await OwnMasters(3)
+        let certificate = try masters.identity.administratorCertificate(name: "admin")
+        let clients = try (0..<30).map { _ in try masters.client(certificate) }
+        let balancer = try masters.client(certificate)
+        var probe = masters.request(0, "GET", "/livez")
+        try await eventually("a leader") { try await balancer.send(probe).header("tern-leader") == "known" }
+        await masters.stop(2)
+        await masters.stop(1)
+        try await eventually("an outage") { try await balancer.send(probe).header("tern-leader") == "none" }
+        probe.headers.append(("tern-term", "1000"))
+        _ = try await balancer.send(probe)
+        // Each client opens its connection after the master has asked the others to reconnect.
+        try await withThrowingTaskGroup { group in
+            for (number, client) in clients.enumerated() {
+                group.addTask {
+                    try await Task.sleep(for: .milliseconds(4 * number))
+                    var request = masters.request(0, "DELETE", "/api/v1/namespaces/default/configmaps/a")
+                    request.http1Only = true
+                    let began = ContinuousClock.now
+                    let answer = try await client.send(request)
+                    #expect(answer.status == 503)
+                    // A request that the master does not end waits 2 s for a leader.
+                    if ContinuousClock.now - began < .milliseconds(1500) {
+                        #expect(answer.header("retry-after") == "1" && answer.header("connection") == "close")
+                    }
+                }
+            }
+            try await group.waitForAll()
+        }
+        for client in clients + [balancer] { await client.shutdown() }
+        await masters.stop(0)
+        masters.remove()
+    }
+
     @Test(.timeLimit(.minutes(5))) func `a single master says why it keeps the leadership`() async throws {
         let masters = try await OwnMasters(1)
         let client = try masters.client(try masters.identity.administratorCertificate(name: "admin"))

@@ -202,10 +202,7 @@ package final class MasterNode: Sendable {
         spread.start(on: group.next())
         leaderTasks.prepare()
         recordUpdater.start()
-        clientDisconnector.start { [http, server] endsWatches in
-            http.dismissClients()
-            if endsWatches { server.dismissClients() }
-        }
+        clientDisconnector.start(http) { [server] in server.dismissClients() }
         // The verdict would warn a test suite that it has one master and no backups.
         if configuration.standIn == nil {
             service.health.start(

@@ -8,6 +8,7 @@ import LeaderWork
 import Logging
 import Monitoring
 import NIOCore
+import NetHTTP
 import Raft
 import Synchronization
 
@@ -18,11 +19,19 @@ package final class ClientDisconnector: Sendable {
     private static let askDelay: Duration = .milliseconds(100)
     private static let askPauseMin: Duration = .milliseconds(30)
     private static let askTimeout: TimeAmount = .milliseconds(700)
+    /// The refusals of abandoned requests are sent within this time. It is shorter than a request waits for a leader,
+    /// so a client that comes back to this master learns the reason.
+    private static let refusalTime: TimeAmount = .seconds(1)
+
+    private struct Clients {
+        let http: HTTPServer
+        let endWatches: @Sendable () -> Void
+    }
 
     private struct State {
         var plan: DismissalPlan
         /// nil before the start and after the stop.
-        var disconnect: (@Sendable (_ endsWatches: Bool) -> Void)?
+        var clients: Clients?
         /// Whether every other master has said in the last round whether it serves.
         var hearsMasters: Bool = false
         /// The task that disconnects clients. It ends with the interruption.
@@ -43,13 +52,13 @@ package final class ClientDisconnector: Sendable {
     }
 
     /// Follows interruptions from now on.
-    package func start(_ disconnect: @escaping @Sendable (_ endsWatches: Bool) -> Void) {
-        state.withLock { $0.disconnect = disconnect }
+    package func start(_ http: HTTPServer, endWatches: @escaping @Sendable () -> Void) {
+        state.withLock { $0.clients = Clients(http: http, endWatches: endWatches) }
         replica.onInterruption { [weak self] in self?.followInterruption() }
     }
 
     package func stop() {
-        state.withLock { $0.disconnect = nil }
+        state.withLock { $0.clients = nil }
         state.withLock { $0.task.take() }?.cancel()
     }
 
@@ -71,13 +80,18 @@ package final class ClientDisconnector: Sendable {
         return LeaderHeader.noTerm
     }
 
-    private func disconnectClients(endsWatches: Bool) { state.withLock { $0.disconnect }?(endsWatches) }
+    private func disconnectClients(endsWatches: Bool) {
+        guard let clients = state.withLock({ $0.clients }) else { return }
+        clients.http.dismissClients()
+        if endsWatches { clients.endWatches() }
+    }
 
-    /// Only a connection that is already closing makes its client repeat a refused request. The second turn is for
-    /// requests that were on their way.
+    /// Ends the waiting requests so that their clients repeat them elsewhere. The second turn is for requests that were
+    /// on their way.
     private func abandonRequests() async {
         for pause in [Duration.milliseconds(10), .milliseconds(100)] {
             do { try await Task.sleep(for: pause) } catch { return }
+            state.withLock { $0.clients }?.http.shedRefused(for: Self.refusalTime)
             replica.abandonRequests()
         }
     }
@@ -86,7 +100,7 @@ package final class ClientDisconnector: Sendable {
         state.withLock { state in
             state.task?.cancel()
             state.hearsMasters = false
-            guard state.disconnect != nil else { return }
+            guard state.clients != nil else { return }
             state.task = Task {
                 async let asking: Void = self.askMasters()
                 await self.run()

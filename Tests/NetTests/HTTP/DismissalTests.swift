@@ -43,7 +43,7 @@ private final class Desk: Sendable {
 @Suite struct DismissalTests {
     /// The answer to a request that its first server refuses, and what the second one carried out.
     private func refused(
-        version: Int, isDismissed: Bool, isUnexecuted: Bool
+        version: Int, isDismissed: Bool, isUnexecuted: Bool, shedsRefusedFor time: TimeAmount? = nil
     ) async throws -> (answer: HTTPClientResponse, served: [String]) {
         let desk = Desk()
         let servers = try (0..<2).map { number in
@@ -54,6 +54,7 @@ private final class Desk: Sendable {
         }
         var backends: [Backend] = []
         for server in servers { backends.append(Backend(host: "127.0.0.1", port: try await server.start())) }
+        if let time { for server in servers { server.shedRefused(for: time) } }
         let balancer = Balancer(
             backends: backends, listenGroup: testGroup,
             logger: Logger(label: "balancer") { _ in SwiftLogNoOpLogHandler() })
@@ -101,6 +102,24 @@ private final class Desk: Sendable {
         let (answer, served) = try await refused(version: version, isDismissed: false, isUnexecuted: true)
         #expect(answer.status == 503 && answer.header("retry-after") == nil)
         #expect(String(buffer: answer.body) == "no leader\n" && served.isEmpty)
+    }
+
+    @Test func `while refusals end connections, a client that connected later repeats its request too`() async throws {
+        let (answer, served) = try await refused(
+            version: 2, isDismissed: false, isUnexecuted: true, shedsRefusedFor: .hours(1))
+        #expect(answer.status == 201 && served == ["POST /a 300"])
+        let (told, _) = try await refused(
+            version: 1, isDismissed: false, isUnexecuted: true, shedsRefusedFor: .hours(1))
+        #expect(told.header("retry-after") == "1" && told.header("connection") == "close")
+    }
+
+    @Test(arguments: [1, 2], [(false, TimeAmount.hours(1)), (true, .zero)])
+    func `refusals end connections only for their time, and only if nothing was carried out`(
+        version: Int, refusal: (isUnexecuted: Bool, time: TimeAmount)
+    ) async throws {
+        let (answer, served) = try await refused(
+            version: version, isDismissed: false, isUnexecuted: refusal.isUnexecuted, shedsRefusedFor: refusal.time)
+        #expect(answer.status == 503 && answer.header("retry-after") == nil && served.isEmpty)
     }
 
     @Test func `an answer that asks to close sends the next requests to another server`() async throws {

@@ -50,6 +50,7 @@ extension HTTP1ServerHandler: ResponseSink {
         var bytes = ByteBuffer()
         bytes.reserveCapacity(Self.typicalHeadBytes + (hasBody && size <= Self.copyBytesMax ? size : 0))
         bytes.writeResponseHead(status: response.status, headers: response.headers)
+        if response.isUnexecuted { connection.shedIfRefusalsEndConnections() }
         if response.isUnexecuted, isStopping { bytes.writeHeader("retry-after", "1") }
         if allowsBody(response.status) { bytes.writeHeader("content-length", String(size)) }
         finishHead(&bytes, response.headers, active)

@@ -176,6 +176,7 @@ extension HTTP2ServerStream: ResponseSink {
 
     private func send(_ response: HTTPServerResponse, _ writer: HTTPResponseWriter) {
         let size = response.body.readableBytes
+        if response.isUnexecuted { connection.state.shedIfRefusalsEndConnections() }
         // REFUSED_STREAM tells the client that it can safely retry on another connection.
         if response.isUnexecuted, connection.state.isDraining {
             writer.accepted(size)

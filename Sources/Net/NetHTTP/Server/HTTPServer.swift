@@ -129,6 +129,10 @@ package final class HTTPServer: Sendable {
     /// connection is closed, so no request can cross the close.
     package func shed(share: Double) { shared.shedding.begin(share: share) }
 
+    /// For this time, a client whose request is refused without being executed is told to retry it on another
+    /// connection, however new its own is.
+    package func shedRefused(for time: TimeAmount) { shared.shedding.refusedUntil.withLock { $0 = .now() + time } }
+
     /// Closes the listener, and goes on to serve the open connections.
     package func stopListening() async {
         if let listener = state.withLock({ $0.listener.take() }) { await close(listener) }

@@ -65,6 +65,13 @@ final class ServerConnectionState {
         onDismissal()
     }
 
+    /// Called before a request is refused without being executed.
+    func shedIfRefusalsEndConnections() {
+        guard !isDraining, shared.shedding.refusedUntil.withLock({ NIODeadline.now() < $0 }) else { return }
+        isDraining = true
+        onDismissal()
+    }
+
     /// Checks the certificate's expiry on each request, because a connection can outlive it.
     private func checkCertificate() {
         if let clientCertificate, clientCertificate.trustedUntil < shared.configuration.clock() {

@@ -14,6 +14,8 @@ final class WorkQuery {
 final class Shedding: Sendable {
     private let round: Atomic<Int> = Atomic(0)
     private let share: Mutex<Double> = Mutex(0)
+    /// Until this time, each connection ends on which a request is refused without being executed.
+    let refusedUntil: Mutex<NIODeadline> = Mutex(.distantPast)
 
     var currentRound: Int { round.load(ordering: .acquiring) }
 
