@@ -19,8 +19,8 @@ package final class ClientDisconnector: Sendable {
     private static let askDelay: Duration = .milliseconds(100)
     private static let askPauseMin: Duration = .milliseconds(30)
     private static let askTimeout: TimeAmount = .milliseconds(700)
-    /// The refusals of abandoned requests are sent within this time. It is shorter than a request waits for a leader,
-    /// so a client that comes back to this master learns the reason.
+    /// The refusals of abandoned requests are sent within this time. After it, a client that reaches only this master
+    /// learns the reason of a refusal again.
     private static let refusalTime: TimeAmount = .seconds(1)
 
     private struct Clients {
