@@ -55,6 +55,8 @@ is_whole() {
     && [ "$(kubectl get leases -n kube-node-lease -o yaml | grep -c 'tern.local/witnesses: v1')" = 2 ]
 }
 signal() { inside "$victim" "kill -$1 \$(systemctl show -p MainPID --value tern-worker) ${2:-}"; }
+boots() { grep -ac SeaBIOS "$work/$victim.log"; }
+has_booted_more_than() { [ "$(boots)" -gt "$1" ]; }
 
 strike() { # FAULT
   case $1 in
@@ -63,7 +65,12 @@ strike() { # FAULT
     partition) outside nft "add table bridge cut; add chain bridge cut pass { type filter hook forward priority 0; \
       iifname $victim tcp dport 6443 drop; }" ;;
     paused-worker) signal STOP ;;
-    paused-guard) signal STOP "\$(head -n 1 /run/tern-fence/guard.pid)" ;;
+    paused-guard)
+      before=$(boots)
+      signal STOP "\$(head -n 1 /run/tern-fence/guard.pid)"
+      eventually 60 has_booted_more_than "$before"
+      # A machine that is back before the leader acts keeps its pod, so this one stays away after its reset.
+      strike cable ;;
     paused-machine) kill -STOP "$(cat "$work/$victim.helper")" ;;
   esac
 }
@@ -71,7 +78,7 @@ strike() { # FAULT
 mend() { # FAULT
   case $1 in
     power) power_on "$victim" ;;
-    cable) ip -n "$tag" link set "$victim" master switch ;;
+    cable | paused-guard) ip -n "$tag" link set "$victim" master switch ;;
     partition) outside nft delete table bridge cut ;;
     paused-worker) signal CONT ;;
     paused-machine) kill -CONT "$(cat "$work/$victim.helper")" ;;
