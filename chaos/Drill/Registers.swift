@@ -116,9 +116,8 @@ package final class Registers: Sendable {
         while !Task.isCancelled {
             let began = journal.now
             do throws(StatusError) {
-                return try await client.get(.configMaps, namespace: namespace, name: key).resourceVersion
+                return try await judgedRead(client, key)?.resourceVersion
             } catch {
-                if error.isNotFound { return nil }
                 journal.note(error, since: began)
                 guard await pause(5) else { return nil }
             }
@@ -132,24 +131,27 @@ package final class Registers: Sendable {
         while await goesOn() {
             let key = key(round % settings.writers)
             round += 1
-            let (began, floor) = (journal.now, state.withLock { $0.registers.floor(of: key) })
+            let began = journal.now
             do throws(StatusError) {
-                let object = try await client.get(.configMaps, namespace: namespace, name: key)
-                journal.note(.acknowledged, since: began)
-                note(key, read: Self.value(object), atLeast: floor)
+                if try await judgedRead(client, key) != nil { journal.note(.acknowledged, since: began) }
             } catch {
-                if error.isNotFound {
-                    note(key, read: 0, atLeast: floor)
-                } else {
-                    journal.note(error, since: began)
-                }
+                journal.note(error, since: began)
             }
         }
     }
 
-    private func note(_ key: String, read value: Int, atLeast floor: Int) {
-        let now = journal.now
+    /// The register, or nil if there is none. A writer's reads are judged too: its next write would hide a lost one.
+    private func judgedRead(_ client: RESTClient, _ key: String) async throws(StatusError) -> JSON? {
+        let floor = state.withLock { $0.registers.floor(of: key) }
+        var object: JSON?
+        do throws(StatusError) {
+            object = try await client.get(.configMaps, namespace: namespace, name: key)
+        } catch {
+            guard error.isNotFound else { throw error }
+        }
+        let (value, now) = (object.map(Self.value) ?? 0, journal.now)
         state.withLock { $0.registers.read(key, showed: value, atLeast: floor, at: now) }
+        return object
     }
 
     // MARK: watches
