@@ -9,10 +9,11 @@ from pathlib import Path
 from .plan import Run, make
 
 PROGRAM = Path(".build/release/tern")
-# The excluded folders of chaos are tests: no package contains them.
+# The excluded parts of chaos are tests: no package contains them.
 SOURCES = [
     "Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md",
     ":(exclude)chaos/ClusterSimulation", ":(exclude)chaos/standing", ":(exclude)chaos/verdict",
+    ":(exclude)chaos/check.sh",
 ]
 COMMAND_SECONDS_MAX = 12 * 3600
 CLEAN_UP_SECONDS_MAX = 120

@@ -140,6 +140,7 @@ class FakeTargets(unittest.TestCase):
         self.write("a test")
         (self.folder / "chaos/ClusterSimulation").mkdir(parents=True)
         self.write("chaos/ClusterSimulation/Laws.swift")
+        self.write("chaos/check.sh")
         self.commit()
         self.assertRegex(self.release(), r"\nfuzz +passed .* tests of [0-9a-f]{8}; failed before")
         self.assertEqual(self.calls(), ["build 1", "fuzz 1"])
