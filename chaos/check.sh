@@ -14,11 +14,12 @@ trap 'exit 1' INT TERM
 failed=0
 
 # judge MISTAKE FOUND-IN: runs a cluster with the mistake. FOUND-IN: the start of the check's line that must be printed.
-# A cut loses a write only if the leader has just confirmed that request, so it takes many cuts to be sure of a loss.
+# A mistake shows only in a request that is under way at a cut, so there are many writers and many cuts.
 judge() {
   export TERN_HOST_VARIABLES="TERN_PLANTED_MISTAKE=$1"
   (cd "$work" && "$programs/tern" up >up.log 2>&1) || { cat "$work/up.log"; exit 1; }
-  (cd "$work" && "$programs/chaos" --no-workload --count 20 --calm 3000 --faults partition@leader >chaos.log 2>&1) || true
+  (cd "$work" && "$programs/chaos" --no-workload --writers 48 --count 20 --calm 3000 --faults partition@leader \
+    >chaos.log 2>&1) || true
   clean
   if grep -q "^$2" "$work/chaos.log"; then echo "passed $1: $(grep "^$2" "$work/chaos.log" | head -n 1)"
   else echo "FAILED $1: there is no '$2'"; cat "$work/chaos.log"; failed=1; fi
