@@ -11,6 +11,8 @@ fail() { echo "make test-arm64: $*" >&2; exit 1; }
 [ $# != 0 ] || set -- tests masters machine
 sh scripts/packages.sh arm64
 built=.build/arm64/release
+# Otherwise a child of qemu can inherit a held lock of the allocator of GLib before 2.76, and then waits for ever.
+export G_SLICE=always-malloc
 
 build() { # PRODUCT
   echo "building $1: see .build/arm64/build.log"
