@@ -5,11 +5,16 @@ import json
 import re
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import shop
 from machines import HERE, Lab, Machine
+
+# Kubernetes' controller of EndpointSlices tries again after a second if its cache was behind.
+REST_SECONDS = 3
+REST_TRIES = 5
 
 # What a control plane changes by itself. A pattern must match `Kind namespace/name.path`.
 EXPECTED = "|".join(
@@ -91,11 +96,34 @@ def require_writes(machines: list[Machine], seen: dict) -> None:
         assert not missing, f"{machine.name} lacks {len(missing)} writes, the first is {min(missing)}"
 
 
+def unexpected_changes(old: dict[str, dict], new: dict[str, dict]) -> list[str]:
+    unexpected = []
+    for name in sorted(old):
+        paths = shop.differences(old[name], new.get(name))
+        # Another change explains a new resourceVersion.
+        causes = [path for path in paths if path not in [".metadata.resourceVersion", ".metadata.managedFields"]]
+        unexpected += [name + path for path in causes or paths if not re.fullmatch(EXPECTED, name + path)]
+    return unexpected
+
+
+def objects_at_rest(machine: Machine) -> dict[str, dict]:
+    """The objects, once the controllers have finished the work of earlier steps."""
+    old = shop.objects(machine)
+    for _ in range(REST_TRIES):
+        time.sleep(REST_SECONDS)
+        new = shop.objects(machine)
+        if not (changes := unexpected_changes(old, new)):
+            return new
+        print(f"  before the step, still changing: {', '.join(changes)}")
+        old = new
+    raise AssertionError("the objects do not come to rest")
+
+
 @contextmanager
 def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
     """No container restarts, no request to the Service fails, no write is lost, and the objects stay as they are."""
     first = lab.machines[0]
-    objects, containers = shop.objects(first), shop.containers(lab)
+    objects, containers = objects_at_rest(first), shop.containers(lab)
     with traffic(lab) as seen:
         yield
         for machine in lab.machines:
@@ -106,15 +134,11 @@ def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
         f"{len(seen['written'])} writes, at most {seen['gap']:.1f} s apart"
     )
     require_writes(lab.machines if keeps_writes else [], seen)
-    unexpected = []
-    for name in sorted(objects):
-        paths = shop.differences(objects[name], now.get(name))
-        # Another change explains a new resourceVersion.
-        causes = [path for path in paths if path not in [".metadata.resourceVersion", ".metadata.managedFields"]]
-        unexpected += [name + path for path in causes or paths if not re.fullmatch(EXPECTED, name + path)]
+    unexpected = unexpected_changes(objects, now)
     equal = sum(objects[name] == now.get(name) for name in objects)
     print(f"  {equal} of {len(objects)} objects are equal; {len(containers)} containers")
     assert seen["requests"] and not seen["failures"], seen["failures"] or "no request was sent"
     assert shop.containers(lab) == containers, shop.containers(lab) ^ containers
-    assert not unexpected, "\n".join(unexpected)
+    changed = [name for name in objects if unexpected_changes({name: objects[name]}, now)]
+    assert not unexpected, "\n".join(unexpected + [json.dumps([objects[name], now.get(name)]) for name in changed])
     require_no_plain_text(lab)
