@@ -1,9 +1,11 @@
 // Messages that streams send by themselves: progress, previous values, renewals of leases, and the kernel's keep-alive
 // probes to silent clients.
+import Dispatch
 import Glibc
 import KVCore
 import KVEtcd
 import KVReplica
+import NIOCore
 import NetGRPC
 import Protobuf
 import Raft
@@ -71,7 +73,7 @@ import Testing
         try await again.end()
     }
 
-    @Test func `simultaneous lease renewals share a log entry`() async throws {
+    @Test func `a stream that has sent its last renewal still gets every answer`() async throws {
         let face = try await Face()
         let leases = try await withThrowingTaskGroup(of: Int64.self) { group in
             for _ in 0..<300 {
@@ -80,7 +82,6 @@ import Testing
             return try await group.reduce(into: []) { $0.append($1) }
         }
         let call = try await face.channel.open("/etcdserverpb.Lease/LeaseKeepAlive")
-        let before = face.replica.status.appliedIndex.rawValue
         for lease in leases { call.send(request { $0.int64(1, lease) }) }
         call.finishSending()
         var renewed: [Int64] = []
@@ -90,8 +91,32 @@ import Testing
             renewed.append(answer[2])
         }
         #expect(renewed.sorted() == leases.sorted())
+        try await face.end()
+    }
+
+    /// A replica that runs may commit each renewal before the next one arrives, so this one stands still. The refusal
+    /// of one renewal more than its queue holds shows that all others wait there.
+    @Test func `simultaneous lease renewals share a log entry`() async throws {
+        let face = try await Face { $0.pendingProposalsMax = 300 }
+        let lease = try await face.replica.grantLease(.none, ttlSeconds: 600).id.rawValue
+        let call = try await face.channel.open("/etcdserverpb.Lease/LeaseKeepAlive", timeout: .seconds(60))
+        let gate = DispatchSemaphore(value: 0)
+        defer { gate.signal() }
+        await withCheckedContinuation { (held: CheckedContinuation<Void, Never>) in
+            face.replica.afterInputs {
+                held.resume()
+                gate.wait()
+            }
+        }
+        let before = face.replica.status.appliedIndex.rawValue
+        for _ in 0...300 { call.send(request { $0.int64(1, lease) }) }
+        await #expect(throws: GRPCStatus(.resourceExhausted, "etcdserver: too many requests")) { try await call.next() }
+        gate.signal()
+        await face.afterInputs()
+        try await face.put("after", "the renewals")
+        await face.afterInputs()
         let entries = face.replica.status.appliedIndex.rawValue - before
-        #expect(entries < 150, "\(entries) entries for 300 renewals")
+        #expect((2..<10).contains(entries), "\(entries) entries for 300 renewals and a put")
         try await face.end()
     }
 
