@@ -13,6 +13,18 @@ private let witness = PeerID(3)
 
 private func withWitness(_ configuration: inout ReplicaConfiguration) { configuration.witness = witness }
 
+extension Cluster {
+    /// Waits until a leader can be lost: a new witness does not vote before it has caught up, and no witness votes for
+    /// a member that lacks entries.
+    fileprivate func catchUp(with leader: Replica) async throws {
+        try await eventually("every member has caught up") {
+            let status = leader.status
+            return access(directory + "/m3/newborn", F_OK) != 0 && !status.isWitnessCounting
+                && replicas.allSatisfy { $0.status.appliedIndex == status.appliedIndex }
+        }
+    }
+}
+
 /// Whether any file below the directory contains the text.
 private func contains(_ text: String, below path: String) -> Bool {
     guard let directory = opendir(path) else { return holds(path, Array(text.utf8)) }
@@ -58,9 +70,7 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
         await cluster.halt(witness)
         _ = try await first.propose(put("c", "value-that-is-looked-for"))
         try await cluster.start(witness)
-        try await eventually("the witness has caught up") {
-            cluster[witness]?.status.appliedIndex == first.status.appliedIndex
-        }
+        try await cluster.catchUp(with: first)
         // Stop the leader.
         await cluster.halt(first.configuration.id)
         began = ContinuousClock.now
@@ -111,6 +121,7 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
         try await cluster.startAll()
         var leader = try await cluster.leader()
         for i in 0..<20 { _ = try await leader.propose(put("k\(i)", "v")) }
+        try await cluster.catchUp(with: leader)
         let fourth = PeerAddress(id: PeerID(4), name: "m4", host: "127.0.0.1", port: FreePort.take())
         var configuration = ReplicaConfiguration(
             dataDirectory: cluster.directory + "/m4", id: fourth.id, name: "m4",
@@ -189,6 +200,7 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
         try await cluster.startAll()
         let leader = try await cluster.leader()
         for i in 0..<10 { _ = try await leader.propose(put("k\(i)", "v")) }
+        try await cluster.catchUp(with: leader)
         // One member starts with an empty disk and other flags: neither side accepts the other's messages.
         await cluster.halt(PeerID(1))
         removeTree(cluster.directory + "/m1")
@@ -237,10 +249,7 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
         let again = try #require(cluster[leading])
         _ = try await again.propose(put("after", "v"))
         #expect(again.view().keyCount == 12 && again.view().get(Key("precious")) != nil)
-        try await eventually("the witness has caught up") {
-            access(cluster.directory + "/m3/newborn", F_OK) != 0
-                && cluster[witness]?.status.appliedIndex == again.status.appliedIndex
-        }
+        try await cluster.catchUp(with: again)
         // Its vote counts again.
         await cluster.halt(try await cluster.leader().configuration.id)
         let left = try #require(cluster.replicas.first { !$0.status.isWitness })
