@@ -15,6 +15,12 @@ def haproxy(folder: Path, authority: Path) -> list[str]:
     return _haproxy(folder, manual.block(PAGE, "haproxy", MASTERS | {"/etc/haproxy/tern-ca.crt": str(authority)}))
 
 
+def haproxy_for_kubernetes(folder: Path, authority: Path) -> list[str]:
+    """It closes the connections of a server that is not ready: a cut-off kube-apiserver sends no client away."""
+    changes = {"/etc/haproxy/tern-ca.crt": str(authority), "expect error-status L7OKC": "expect"}
+    return _haproxy(folder, manual.block(PAGE, "haproxy", MASTERS | changes))
+
+
 def cloud(folder: Path, authority: Path) -> list[str]:
     """haproxy stands in for a cloud's balancer with the page's settings."""
     interval, failures = manual.number(PAGE, "interval of the check"), manual.number(PAGE, "failures until unhealthy")

@@ -144,6 +144,9 @@ class Kubernetes(Plane):
         self.config, self.authority = "config", self.folder / CERTIFICATE
         self.running = Processes(self.folder, {"PATH": f"{upstream}:{os.environ['PATH']}"})
 
+    def start_balancer(self) -> None:
+        self.front.start("balancer", *self.inside("sw"), *balancers.haproxy_for_kubernetes(self.folder, self.authority))
+
     def store_log(self, host: str) -> Path:
         return self.folder / f"{host}-etcd.log"
 
