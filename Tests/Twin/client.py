@@ -6,7 +6,6 @@ import re
 import ssl
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,7 +16,6 @@ from manners import PLAIN, Manner, Transport
 from transports import REQUEST_SECONDS_MAX, Reply
 from tree import JSON, text
 
-IDLE_SECONDS_MAX = 60
 # The programs of Kubernetes collect their garbage less often, which saves CPU time.
 GO_SETTINGS = {"GOGC": "400"}
 
@@ -64,12 +62,11 @@ class Client:
         return http.client.HTTPSConnection(address, self.port, context=context, timeout=timeout)
 
     def _connection(self, address: str, has_token: bool) -> http.client.HTTPSConnection:
-        """A server closes a connection that has been idle for long."""
         kept = vars(self.local).setdefault("connections", {})
-        connection, expiry, restarts = kept.get((address, has_token), (None, 0, 0))
-        if time.monotonic() > expiry or restarts != self.restarts[address]:
+        connection, restarts = kept.get((address, has_token), (None, None))
+        if restarts != self.restarts[address]:
             connection = self._connect(address, REQUEST_SECONDS_MAX, has_token)
-        kept[address, has_token] = (connection, time.monotonic() + IDLE_SECONDS_MAX, self.restarts[address])
+            kept[address, has_token] = (connection, self.restarts[address])
         return connection
 
     def watch(self, collection: str) -> Iterator[JSON]:

@@ -32,9 +32,9 @@ def kubectl(*words):
     return CLUSTER.attempt("kubectl", *words)
 
 
-def connect(cluster, folder):
+def connect(cluster, folder, kind=Client):
     credentials = Credentials.extract((cluster.state / "kubeconfig").read_text(), folder)
-    return Client(["127.0.0.1"], credentials, Path("kubectl"), folder, cluster.port())
+    return kind(["127.0.0.1"], credentials, Path("kubectl"), folder, cluster.port())
 
 
 def places(value, at=()):

@@ -10,6 +10,7 @@ from Harness.api import kubeconfig
 from Harness.devcluster import DevCluster
 from Harness.processes import Processes
 from Harness.waiting import Patience
+from persistent import PersistentClient
 from tree import get, text
 
 NODE, HOST, ADDRESS = "stock", "m3", "10.89.0.30"
@@ -44,7 +45,7 @@ class Cluster(DevCluster):
 
     def start(self) -> None:
         self.up()
-        self.client = connect(self, self.folder)
+        self.client = connect(self, self.folder, PersistentClient)
         self.on(HOST, f"ip address add {ADDRESS}/24 dev eth0")
         self._start_runtime()
         self._start_kubelet()

@@ -3,6 +3,9 @@ import gzip
 import http.client
 import io
 import json
+import select
+import socket
+import ssl
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,6 +16,7 @@ import protobuf
 from tree import JSON
 
 REQUEST_SECONDS_MAX = 30
+READS = ("GET", "HEAD", "OPTIONS")
 # The exit status of curl when the server resets a stream of HTTP/2.
 STREAM_ERROR = 92
 FRAME_TYPES = {1: "text", 2: "binary"}
@@ -48,13 +52,32 @@ def document(content: bytes) -> JSON:
 
 def http1(connection: http.client.HTTPConnection, method: str, path: str, headers: dict[str, str],
           content: bytes | None) -> Reply:
+    """Servers and balancers close kept connections, so this follows Go's client: it leaves a connection that was closed
+    while idle, and repeats a read that crossed the close. A write is never repeated, nor a new connection's request."""
+    if connection.sock and _has_input(connection.sock):
+        connection.close()
+    may_repeat = connection.sock is not None and method in READS
     try:
-        connection.request(method, path, content, headers)
-        response = connection.getresponse()
+        try:
+            connection.request(method, path, content, headers)
+            response = connection.getresponse()
+        except (ConnectionError, ssl.SSLEOFError) as error:
+            connection.close()
+            if may_repeat:
+                return http1(connection, method, path, headers, content)
+            if isinstance(error, http.client.RemoteDisconnected):
+                raise http.client.RemoteDisconnected(f"{method} {path} at {connection.host}: {error}") from error
+            raise
         return Reply(response.status, response.headers, response.read())
     except (OSError, http.client.HTTPException):
         connection.close()
         raise
+
+
+def _has_input(link: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(link, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 def http2(options: list[str], method: str, url: str, headers: dict[str, str], content: bytes | None) -> Reply:
