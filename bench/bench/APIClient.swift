@@ -27,11 +27,15 @@ struct APIClient: Sendable {
         return try body(all)
     }
 
-    /// One request on a connection of its own.
+    /// One request on a connection of its own. A master may answer it and ask the client to reconnect.
     @discardableResult
     func ask(_ request: APIRequest, server: Int = 0, seconds: Double = answerSecondsMax) throws -> Exchange {
         let exchange = Exchange(request.with { $0.keepsBody = true })
-        let connection = try loop.submit { dial(server) }.wait()
+        let connection = try loop.submit {
+            let connection = dial(server)
+            connection.leavesAtGoAway = false
+            return connection
+        }.wait()
         defer { loop.execute { connection.close() } }
         loop.execute { connection.send(exchange) }
         try wait(for: "\(request.method) \(request.path)", seconds: seconds) { exchange.hasEnded }

@@ -58,6 +58,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Whether the server's settings have arrived.
     private(set) var isReady = false
     private(set) var loss: String?
+    /// Whether a GOAWAY ends the open requests at once. Otherwise the server answers them, and then closes.
+    var leavesAtGoAway: Bool = true
 
     /// Requests may be sent at once: they leave after the handshake.
     init(to place: Endpoint, _ credentials: Credentials, on loop: any EventLoop) {
@@ -222,7 +224,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         case .windowUpdate where head.stream == 0:
             window += Int(body.readInteger(as: UInt32.self) ?? 0)
             unblock()
-        case .goAway: lose("the server sent GOAWAY")
+        case .goAway where leavesAtGoAway: lose("the server sent GOAWAY")
         default: break
         }
     }

@@ -77,7 +77,8 @@ extension Session {
         let began = Clock.nanoseconds()
         servers.end(victim, SIGKILL)
         var answered: UInt64?
-        for _ in 0..<2000 where answered == nil {
+        // Only a guard against hanging: etcd's gap can exceed 10 s.
+        for _ in 0..<12_000 where answered == nil {
             usleep(5000)
             answered = try loop.submit { pulse.firstAnswer(after: began) }.wait()
         }
@@ -86,7 +87,7 @@ extension Session {
             return pulse.failed
         }.wait()
         guard let answered else {
-            throw BenchError.failed("no write for 10 s after a kill\n\(servers.lastWords)")
+            throw BenchError.failed("no write for a minute after a kill\n\(servers.lastWords)")
         }
         try servers.start(victim)
         try waitUntilReady()
