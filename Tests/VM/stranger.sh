@@ -176,6 +176,7 @@ step "memory and disk"
 for unit in tern-master tern-worker; do
   ps -o rss= --pid "$(systemctl show -P MainPID $unit)" | awk -v "unit=$unit" '{ print unit ": " int($1 / 1024) " MiB" }'
 done
+ps -e -o rss=,args= | awk '$3 == "node-proxy" { print "node proxy: " int($1 / 1024) " MiB" }'
 if [ "$feature" = 1gib ]; then
   memory stat stat | awk '$1 == "total_rss" || $1 == "anon" { print "all processes, without files: " int($2 / 1048576) " MiB" }'
   memory oom_control events | grep -qx 'oom_kill 0' || fail "the kernel ended a process for want of memory"
