@@ -2,6 +2,7 @@
 from client import Answer, Client
 from Harness.waiting import UNANSWERED, Patience
 from manners import PLAIN, Manner
+from servers import START_SECONDS_MAX
 from tree import JSON, get, text
 
 # The answers of a master that is overloaded or has no leader.
@@ -15,7 +16,7 @@ class Unserved(ConnectionError):
 class PersistentClient(Client):
     """Repeats a request until a master serves it, and prints each failure. An attempt that failed may have taken
     effect, so a later one accepts that its object already exists, or is already gone."""
-    patience: Patience = Patience(60, tolerated=UNANSWERED)
+    patience: Patience = Patience(START_SECONDS_MAX, tolerated=UNANSWERED)
 
     def send(self, method: str, path: str, body: JSON = None, form: str = "json", user: str = "",
              master: int | None = None, token: str = "", manner: Manner = PLAIN) -> Answer:
