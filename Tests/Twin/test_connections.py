@@ -37,6 +37,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class KeptConnections(unittest.TestCase):
     def setUp(self):
+        self.output = self.enterContext(redirect_stdout(io.StringIO()))
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.heard, self.server.hang_ups = [], 0
         threading.Thread(target=self.server.serve_forever, args=[0.01]).start()
@@ -57,6 +58,7 @@ class KeptConnections(unittest.TestCase):
         self.send("POST")
         self.server.hang_ups = 1
         self.assertEqual((self.send("GET"), self.server.heard), (200, ["POST", "GET", "GET"]))
+        self.assertIn("repeated on a new connection: GET /pods", self.output.getvalue())
 
     def test_a_write_that_crosses_the_close_is_not_sent_again(self):
         self.send("GET")

@@ -64,6 +64,7 @@ def http1(connection: http.client.HTTPConnection, method: str, path: str, header
         except (ConnectionError, ssl.SSLEOFError) as error:
             connection.close()
             if may_repeat:
+                print(f"repeated on a new connection: {method} {path} at {connection.host}: {error}", flush=True)
                 return http1(connection, method, path, headers, content)
             if isinstance(error, http.client.RemoteDisconnected):
                 raise http.client.RemoteDisconnected(f"{method} {path} at {connection.host}: {error}") from error
