@@ -175,7 +175,8 @@ let package = Package(
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Shared
         module("Sources/Shared/Fencing", uses: "API System Logging"),
-        module("Sources/Shared/Health", uses: "API Fencing System"),
+        module("Sources/Shared/Health", uses: "API Fencing LocalVolumes System"),
+        module("Sources/Shared/LocalVolumes", uses: "API"),
         module("Sources/Shared/Polling"),
         module("Sources/Shared/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         // Net
@@ -226,9 +227,9 @@ let package = Package(
                 """),
         module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
-        module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
-        module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
-        module("Sources/Master/Recovery", uses: "API Fencing KVCore Objects Operations System Crypto"),
+        module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
+        module("Sources/Master/Operations", uses: "API Fencing Health LocalVolumes System Crypto"),
+        module("Sources/Master/Recovery", uses: "API Fencing KVCore LocalVolumes Objects Operations System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Identity",
@@ -285,7 +286,7 @@ let package = Package(
             uses: "API CLinux CRI NetHTTP NetPKI Pods ProcessLog System Tracing Logging NIOCore"),
         module(
             "Sources/Worker/PodStorage",
-            uses: "API CLinux CRI NetGRPC NetPKI NodeHost Pods Polling Protobuf System Logging NIOCore"),
+            uses: "API CLinux CRI LocalVolumes NetGRPC NetPKI NodeHost Pods Polling Protobuf System Logging NIOCore"),
         module(
             "Sources/Worker/Kubelet",
             uses: """
@@ -350,8 +351,8 @@ let package = Package(
             "Sources/tern/Admin",
             uses: """
                 API APIClient Access Adoption ChaosCore Controllers DevCluster Drill Fencing Health Identity KVCore
-                KVEtcd KVReplica Machine NetBalancer NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials Objects
-                Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging NIOCore NIOPosix
+                KVEtcd KVReplica LocalVolumes Machine NetBalancer NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials
+                Objects Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Services",

@@ -68,9 +68,11 @@ package enum FindingName: String, CaseIterable, Sendable {
     case nodeReserveLow = "node-reserve-low"
     case podTrafficUnencrypted = "pod-traffic-unencrypted"
 
+    case volumeLost = "volume-lost"
+
     /// What the subject of a finding names.
     package enum Area: Sendable {
-        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn
+        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn, claim
     }
 
     package var area: Area {
@@ -86,6 +88,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
         case .loopStuck: .loop
+        case .volumeLost: .claim
         case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
@@ -146,6 +149,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     var patience: Duration {
         switch self {
         case .writesFail, .podsWait: .zero
+        case .volumeLost: .zero
         // These come from stored state or from a part that has already waited, and do not flicker.
         case .singleMaster, .noBackups, .backupFailed, .backupMissing, .backupPaused, .authorityExpires,
             .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld,

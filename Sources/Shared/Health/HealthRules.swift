@@ -59,7 +59,7 @@ package struct HealthRules {
         let isolated: [Symptom] = outvoted
         guard isolated.isEmpty else { return isolated }
         let parts: [[Symptom]] = [
-            masters, links, store, loops, voters, differences, majority, address, backup, authority, nodes
+            masters, links, store, loops, voters, differences, majority, address, backup, authority, nodes, lostVolumes
         ]
         let causes: [Symptom] = parts.flatMap { $0 }
         let seen: [Symptom] = outcomes(beside: causes)

@@ -1,6 +1,7 @@
 // Holds the outcomes of real work on one master, and the state of that master's reserves. The masters exchange this
 // in their `vitals`. It is only data.
 import API
+import LocalVolumes
 
 package struct MasterOutcomes: Hashable, Sendable {
     /// The writes of one kind that fail on this master. Clients take turns among the masters, so the rules add these up.
@@ -62,6 +63,7 @@ package struct MasterOutcomes: Hashable, Sendable {
     package var reserves: [JSON] = []
     /// Pods have waited for some seconds, so a finding may follow.
     package var arePodsLate: Bool = false
+    package var lostVolumes: [VolumeLoss] = []
 
     package init() {}
 
@@ -76,6 +78,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         (othersServe, arePodsLate) = (vitals["othersServe"] == true, vitals["arePodsLate"] == true)
         unheardNodes = vitals["unheardNodes"]?.elements.compactMap(\.string) ?? []
         muteNodes = vitals["muteNodes"]?.elements.compactMap(\.string) ?? []
+        lostVolumes = (vitals["lostVolumes"]?.elements ?? []).map { VolumeLoss(tree: $0) }
         hearsNoWorker = vitals["hearsNoWorker"] == true
         (lowReserves, lowRanges) = (vitals["lowReserves"]?.string, vitals["lowRanges"]?.string)
     }
@@ -93,6 +96,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         ]
         for (field, nodes) in lists where !nodes.isEmpty { vitals[field] = .array(nodes.map { .string($0) }) }
         if !reserves.isEmpty { vitals["reserves"] = .array(reserves) }
+        if !lostVolumes.isEmpty { vitals["lostVolumes"] = .array(lostVolumes.map(\.tree)) }
         if othersServe { vitals["othersServe"] = true }
         if hearsNoWorker { vitals["hearsNoWorker"] = true }
         if arePodsLate { vitals["arePodsLate"] = true }

@@ -57,7 +57,6 @@ package final class Kubelet: Sendable {
         let connection = RuntimeClient.connect(endpoint: configuration.runtimeEndpoint, group: group)
         self.events = events ?? RuntimeEvents(channel: connection.channel, logger: logger)
         self.configuration = configuration
-        volumes = LocalVolumeCleaner(configuration, client: client, logger: logger)
         (self.urgent, self.leaseClient, self.heartbeats) = (urgent, leaseClient ?? client, heartbeats)
         self.logger = logger
         self.metrics = metrics
@@ -73,6 +72,7 @@ package final class Kubelet: Sendable {
         let loop = KubeletLoop(
             executor: executor, relistEvery: configuration.relistEvery, logger: logger, onHostPorts: onHostPorts,
             onNetworkedPods: onNetworkedPods, onPodAddresses: onPodAddresses)
+        volumes = LocalVolumeCleaner(configuration, client: client, store: executor.volumes.local, logger: logger)
         self.executor = executor
         self.loop = loop
         let stats = StatsCollector(executor: executor, loop: loop, logger: logger)

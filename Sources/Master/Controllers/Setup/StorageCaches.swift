@@ -1,12 +1,15 @@
 // The storage controllers' caches of the cluster's objects.
 
 import API
+import LocalVolumes
 
 /// Caches of volumes, claims and classes.
 package final class StorageCaches: Sendable {
-    /// Indexed by `class:CLASS` and, from the `claimRef`, by `claim:NAMESPACE/NAME`.
+    /// Indexed by `class:CLASS`, by `node:NAME` if it is a provisioned directory and, from the `claimRef`, by
+    /// `claim:NAMESPACE/NAME`.
     let volumes: IndexedCache<JSON>
-    /// Indexed by `ns:NAMESPACE` and, unless the claim is Bound, by `unbound:CLASS`.
+    /// Indexed by `ns:NAMESPACE` and, unless the claim is Bound, by `unbound:CLASS`. Those whose data is lost are
+    /// under `lost`.
     let claims: IndexedCache<JSON>
     let classes: IndexedCache<JSON>
     let attributesClasses: IndexedCache<JSON>
@@ -20,10 +23,13 @@ package final class StorageCaches: Sendable {
             let reference = volume["spec", "claimRef"]
             let owner = "\(reference?["namespace"]?.string ?? "")/\(reference?["name"]?.string ?? "")"
             return ["class:\(volume.storageClassName)", "claim:\(owner)"]
+                + (volume.annotations[LocalStorage.node].map { ["node:\($0)"] } ?? [])
         }
         claims = .wholeObjects(registry, InformerScope(.persistentVolumeClaims)) { claim in
             let isBound = claim["status", "phase"] == "Bound"
-            return ["ns:\(claim.namespace)"] + (isBound ? [] : ["unbound:\(claim.storageClassName)"])
+            let isLost: Bool = claim["status", "phase"] == "Lost" || VolumePresence(of: claim).cause != nil
+            let entries: [String] = ["ns:\(claim.namespace)"] + (isLost ? ["lost"] : [])
+            return entries + (isBound ? [] : ["unbound:\(claim.storageClassName)"])
         }
         classes = .wholeObjects(registry, InformerScope(.storageClasses))
         attributesClasses = .wholeObjects(registry, InformerScope(.volumeAttributesClasses))
@@ -33,6 +39,13 @@ package final class StorageCaches: Sendable {
                 "volume:\(attachment["spec", "source", "persistentVolumeName"]?.string ?? "")",
                 "node:\(attachment["spec", "nodeName"]?.string ?? "")"
             ]
+        }
+    }
+
+    /// The claims whose data is lost, ordered by key.
+    package var losses: [VolumeLoss] {
+        claims.values("lost").compactMap { claim in
+            VolumeLoss(of: claim, claim["spec", "volumeName"]?.string.flatMap { volumes.get($0) })
         }
     }
 

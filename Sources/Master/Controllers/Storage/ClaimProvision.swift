@@ -2,6 +2,7 @@
 // provisioners it sets the annotations that they watch, as Kubernetes does. No I/O.
 
 import API
+import LocalVolumes
 
 enum ClaimProvision {
     private static let provisionerAnnotations = [
@@ -108,14 +109,14 @@ enum ClaimProvision {
         ]
         spec["local"] = ["path": .string("\(LocalStorage.directory)/\(name)")]
         spec["nodeAffinity"] = ["required": ["nodeSelectorTerms": [["matchExpressions": [hostnameRequirement]]]]]
+        var annotations: JSON = [
+            provisionedByAnnotation: .string(LocalStorage.provisioner), LocalStorage.node: .string(node.name)
+        ]
+        // A worker that does not report would make the directory and leave the permission in force.
+        if node.reportsVolumes { annotations[EmptyStart.annotation] = .string(claim.uid) }
         return [
             "apiVersion": "v1", "kind": "PersistentVolume",
-            "metadata": [
-                "name": .string(name),
-                "annotations": [
-                    provisionedByAnnotation: .string(LocalStorage.provisioner), LocalStorage.node: .string(node.name)
-                ]
-            ], "spec": spec
+            "metadata": ["name": .string(name), "annotations": annotations], "spec": spec
         ]
     }
 }

@@ -27,7 +27,7 @@ struct StorageLoops: ControllerArea {
                 claim = try await Self.claim(of: volume, caches, leader)
                 node = try await Self.node(of: volume, leader)
             } catch { return ReconcileResult.retryInOneSecond }
-            return await leader.perform(VolumePlan.changes(volume, claim: claim, node: node))
+            return await leader.perform(VolumePlan.changes(volume, claim: claim, node: node, now: leader.now()))
         }
         protection = Loop("storage-protection-controller", setup, seed: { Self.protectionKeys(storage) }) {
             key, leader in
@@ -166,6 +166,10 @@ extension StorageLoops {
             if let new, new["spec", "claimRef"] == nil { enqueueUnboundClaims(new.storageClassName) }
             if new?.isBeingDeleted == true { protection.enqueue("volume:\(key)") }
             enqueueReleasedClasses(old, new)
+        }
+        caches.nodes.onChange { [self] key, old, new in
+            guard old?.reportsVolumes != new?.reportsVolumes else { return }
+            for volume in storage.volumes.values("node:\(key)") { volumes.enqueue(volume.name) }
         }
         storage.classes.onChange { [self] key, _, new in
             guard let new else { return }

@@ -1,11 +1,12 @@
 // Maintains the phase of a PersistentVolume, and reclaims the volume when its claim is deleted. No I/O.
 
 import API
+import LocalVolumes
 
 enum VolumePlan {
     /// `claim` is the claim in the volume's `claimRef`, or nil if that claim does not exist. `node` is the Node that
-    /// has the volume's directory, if any.
-    static func changes(_ volume: JSON, claim: JSON?, node: JSON?) -> [Change] {
+    /// has the volume's directory, if any. `now` is in milliseconds since 1970.
+    static func changes(_ volume: JSON, claim: JSON?, node: JSON?, now: Int64) -> [Change] {
         guard let reference = volume["spec", "claimRef"] else { return setPhase(volume, "Available") }
         let uid = reference["uid"]?.string ?? ""
         // A `claimRef` without a UID only reserves the volume.
@@ -13,12 +14,37 @@ enum VolumePlan {
         if let claim, claim.uid == uid {
             let name = claim["spec", "volumeName"]?.string ?? ""
             // A claim without a `volumeName` is still being bound; `ClaimPlan` completes that.
-            if name.isEmpty || name == volume.name { return name.isEmpty ? [] : setPhase(volume, "Bound") }
+            if name.isEmpty { return [] }
+            if name == volume.name { return setPhase(volume, "Bound") + followData(volume, claim, node, now: now) }
             // The claim is bound to another volume. Unbind this volume, unless it was dynamically provisioned: then it
             // is released and reclaimed below.
             if volume.annotations[ClaimProvision.provisionedByAnnotation] == nil { return unbind(volume) }
         }
         return setPhase(volume, "Released") + reclaim(volume, node)
+    }
+
+    /// Withdraws a permission to start empty that is spent, or whose use no worker would report. Reports the data as
+    /// lost while its Node is gone; after that Node's return, its worker looks at the data before a pod starts.
+    private static func followData(_ volume: JSON, _ claim: JSON, _ node: JSON?, now: Int64) -> [Change] {
+        var changes: [Change] = []
+        let isUnwatched: Bool = node.map { !VolumePresence.isReported(by: $0) } ?? false
+        if isUnwatched || EmptyStart.isSpent(volume, claim), let changed = EmptyStart.withdrawn(from: volume) {
+            changes.append(.update(.persistentVolumes, changed))
+        }
+        // The claim was undeleted before its node had set the directory aside.
+        if let node, LocalStorage.removals(node).contains(volume.name) {
+            let others: String = LocalStorage.removals(node).filter { $0 != volume.name }.joined(separator: ",")
+            var patch: JSON = ["metadata": ["resourceVersion": .string(node.resourceVersion)]]
+            patch["metadata", "annotations"] = [LocalStorage.removalList: others.isEmpty ? .null : .string(others)]
+            changes.append(.patch(.nodes, Target(node), .merge, patch))
+        }
+        let isNodeGone: Bool = node == nil && volume.annotations[LocalStorage.node] != nil
+        if isNodeGone != (VolumePresence(of: claim).cause == .nodeGone),
+            let patch = VolumePresence.patch(of: claim, cause: isNodeGone ? .nodeGone : nil, now: Double(now) / 1000)
+        {
+            changes.append(.patch(.persistentVolumeClaims, Target(claim), subresource: "status", .merge, patch))
+        }
+        return changes
     }
 
     private static func setPhase(_ volume: JSON, _ phase: String) -> [Change] {
@@ -70,7 +96,7 @@ enum VolumePlan {
         return [.updateStatus(.persistentVolumes, changed), .event(volume, warning: true, reason, message)]
     }
 
-    /// Deletes a volume after its node has removed the directory. The kubelet reads the volumes to remove from its
+    /// Deletes a volume after its node has set the directory aside. The kubelet reads the volumes to remove from its
     /// Node, and takes each off the list when it is done. An annotation on the volume records that removal was
     /// requested; without it, "done" would look like "never requested". If the node is gone, so is its disk.
     private static func deleteAfterDirectoryRemoval(_ volume: JSON, from node: JSON?) -> [Change] {
@@ -86,11 +112,17 @@ enum VolumePlan {
         var changes: [Change] = []
         if !pendingRemovals.contains(volume.name) {
             guard pendingRemovals.count < LocalStorage.removalsMax else { return [.requeue(milliseconds: 5000)] }
+            var claims: [String: String] = KeptVolume.claims(toRemoveFrom: node).filter {
+                pendingRemovals.contains($0.key)
+            }
+            claims[volume.name] = ["namespace", "name"].map { volume["spec", "claimRef", $0]?.string ?? "" }
+                .joined(separator: "/")
             let patch: JSON = [
                 "metadata": [
                     "resourceVersion": .string(node.resourceVersion),
                     "annotations": [
-                        LocalStorage.removalList: .string((pendingRemovals + [volume.name]).joined(separator: ","))
+                        LocalStorage.removalList: .string((pendingRemovals + [volume.name]).joined(separator: ",")),
+                        KeptVolume.claimsAnnotation: .string(JSON(claims).text)
                     ]
                 ]
             ]

@@ -1,6 +1,7 @@
 // The controllers' views of a Node and of its Lease: only the fields that they read.
 
 import API
+import LocalVolumes
 
 /// A condition of a node.
 package struct NodeCondition: Sendable, Hashable {
@@ -72,6 +73,8 @@ package final class NodeView: Sendable {
     package let kubeletVersion: String
     let isStock: Bool
     package let traits: Set<WorkerTrait>
+    /// Whether its worker reports the `VolumePresence` of claims.
+    let reportsVolumes: Bool
     /// The names in `status.volumesAttached`.
     let attachedVolumes: [String]
     /// The allocatable CPUs.
@@ -112,6 +115,7 @@ package final class NodeView: Sendable {
         kubeletVersion = json["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
         isStock = json.isStockNode
         traits = WorkerTrait.declared(by: json)
+        reportsVolumes = VolumePresence.isReported(by: json)
         attachedVolumes = AttachedVolume.attached(to: json)
         cpus = Quantity(json["status", "allocatable", "cpu"])?.double ?? 0
         cacheSeconds = json["metadata", "annotations", Self.cacheTimeAnnotation]?.string.flatMap { Int($0) }

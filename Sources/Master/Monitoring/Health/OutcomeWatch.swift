@@ -7,6 +7,7 @@ import Health
 import KVCore
 import KVReplica
 import Kinds
+import LocalVolumes
 import Logging
 import MasterSetup
 import Objects
@@ -121,6 +122,7 @@ package final class OutcomeWatch: Sendable {
         pods.round(controllers, view, now: WriteOutcomes.now, into: &found)
         found.returningNodes = Array(found.returningNodes.prefix(Self.itemsMax))
         found.restartedNodes = Array(found.restartedNodes.prefix(Self.itemsMax))
+        found.lostVolumes = Array(controllers.caches.storage.losses.prefix(Self.itemsMax))
         found.unconfirmedNodes = Array(unconfirmedNodes(occupied).prefix(Self.itemsMax))
         let low: String? = reserves.low.own
         let gone: [String] = state.withLock { Array($0.probedAt.keys) }.filter {

@@ -1,6 +1,7 @@
 // Prepares a deleted object for `tern undelete`: strips the fields that the API server and controllers wrote, and
 // references to objects that no longer exist. No I/O.
 import API
+import LocalVolumes
 
 package struct DeletedObject: Hashable, Sendable {
     package var resource: GroupVersionResource
@@ -40,8 +41,7 @@ package struct DeletedObject: Hashable, Sendable {
         case "secrets": Self.clearToken(&object)
         case "jobs": Self.clearJobSelector(&object)
         case "persistentvolumeclaims": Self.clearVolumeBinding(&object)
-        case "persistentvolumes":
-            for member in ["uid", "resourceVersion"] { object["spec", "claimRef", member] = nil }
+        case "persistentvolumes": VolumeReturn.reserve(&object)
         default: break
         }
         return object
@@ -65,13 +65,16 @@ package struct DeletedObject: Hashable, Sendable {
         }
     }
 
-    /// Unbinds a PersistentVolumeClaim, so that it is bound anew.
+    /// Unbinds a PersistentVolumeClaim. It still names its volume, so it is bound to that one or to none.
     private static func clearVolumeBinding(_ object: inout JSON) {
-        object["spec", "volumeName"] = nil
+        object["metadata", "annotations", LocalStorage.selectedNode] = nil
         for name in ["bind-completed", "bound-by-controller"] {
             object["metadata", "annotations", "pv.kubernetes.io/\(name)"] = nil
         }
     }
+
+    /// A claim that had a volume. Its controller would replace it with an empty one, so it returns before its owners.
+    package var holdsData: Bool { resource == .persistentVolumeClaims && tree["spec", "volumeName"]?.string != nil }
 
     /// The reason why the object is not restored; nil if it is restored.
     var skipReason: String? {
@@ -81,6 +84,7 @@ package struct DeletedObject: Hashable, Sendable {
         case "secrets" where tree["type"]?.string == "bootstrap.kubernetes.io/token": return "short-lived"
         case "pods" where Self.finishedPodPhases.contains(tree["status", "phase"]?.string ?? ""):
             return "it had finished"
+        case "persistentvolumeclaims" where KeptVolume.isEphemeral(tree): return "it ends with its pod"
         case "jobs":
             for condition in tree["status", "conditions"]?.elements ?? [] where condition["status"]?.string == "True" {
                 if Self.finishedJobConditions.contains(condition["type"]?.string ?? "") { return "it had finished" }
@@ -95,11 +99,12 @@ package struct DeletedObject: Hashable, Sendable {
         switch resource.resource {
         case "namespaces": 0
         case "customresourcedefinitions", "priorityclasses", "storageclasses", "persistentvolumes", "clusterroles": 1
-        case "serviceaccounts", "roles", "resourcequotas", "limitranges": 2
-        case "secrets", "configmaps", "persistentvolumeclaims", "services", "rolebindings", "clusterrolebindings": 3
-        case "endpoints", "endpointslices", "networkpolicies", "poddisruptionbudgets": 4
-        case "pods": 6
-        default: 5
+        case "persistentvolumeclaims": 2
+        case "serviceaccounts", "roles", "resourcequotas", "limitranges": 3
+        case "secrets", "configmaps", "services", "rolebindings", "clusterrolebindings": 4
+        case "endpoints", "endpointslices", "networkpolicies", "poddisruptionbudgets": 5
+        case "pods": 7
+        default: 6
         }
     }
 }

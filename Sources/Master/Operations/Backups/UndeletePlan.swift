@@ -75,6 +75,7 @@ package struct UndeletePlan: Sendable {
         if past.resource == .endpoints, servicesWithSelector.contains("\(past.tree.namespace)/\(past.tree.name)") {
             return "its Service makes it anew"
         }
+        if past.holdsData { return nil }
         guard let controller = past.tree.controllerReference, availableOwners.contains(controller["uid"]?.string ?? "")
         else {
             return nil
@@ -83,14 +84,11 @@ package struct UndeletePlan: Sendable {
     }
 
     private static func note(_ past: DeletedObject, lostOwners: Int) -> String? {
-        if past.resource.resource == "persistentvolumeclaims", past.tree["spec", "volumeName"] != nil {
-            return "with a new volume: the data on the earlier one are not brought back"
-        }
-        return lostOwners > 0 ? "without its owner, which is gone" : nil
+        lostOwners > 0 ? "without its owner, which is gone" : nil
     }
 
     /// Sorts the steps so that owners come before their dependents, and otherwise keeps the order. Ownership cycles,
-    /// which the API allows, are tolerated.
+    /// which the API allows, are tolerated. A claim with data stays ahead of its owners, and gets them afterwards.
     private mutating func orderByOwners() {
         var indexByUID: [String: Int] = [:]
         for (index, step) in steps.enumerated() { indexByUID[step.past.tree.uid] = index }
@@ -102,7 +100,7 @@ package struct UndeletePlan: Sendable {
             while let index = stack.last {
                 isSeen[index] = true
                 var next: Int?
-                for owner in steps[index].owners where next == nil {
+                for owner in steps[index].owners where next == nil && !steps[index].past.holdsData {
                     if let ownerIndex = indexByUID[owner["uid"]?.string ?? ""], !isSeen[ownerIndex] {
                         next = ownerIndex
                     }

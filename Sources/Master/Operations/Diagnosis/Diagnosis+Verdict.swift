@@ -63,12 +63,13 @@ extension Finding {
             case .authority: "cluster's authority"
             case .verdict: "verdict"
             case .turn: "turn"
+            case .claim: "claim \(finding.subject)"
             case .loop: finding.part
             case nil: finding.subject
             }
         let isTrouble: Bool = !finding.isAccepted && name?.isNote != true
         self.init(subject, isTrouble ? finding.evidence : nil, remedy: finding.remedy)
-        allowsUpgrade = Self.upgradable.contains { $0 == name } || name?.area == .node || name?.area == .work
+        allowsUpgrade = Self.upgradable.contains { $0 == name } || [.node, .work, .claim].contains(name?.area)
         health = finding
     }
 }

@@ -3,6 +3,7 @@
 import API
 import Fencing
 import KVCore
+import LocalVolumes
 import Objects
 import Operations
 
@@ -39,6 +40,16 @@ package struct RestoredObjects {
             names.append(node.name)
         }
         return names
+    }
+
+    /// Makes every volume count as made, because pods may have written to it after this state was saved.
+    package mutating func withdrawEmptyStarts() throws {
+        for record in all(StoreKey.prefix(.persistentVolumes)) {
+            guard let changed = EmptyStart.withdrawn(from: try object(record, "v1", "PersistentVolume")) else {
+                continue
+            }
+            try replace(record, with: changed)
+        }
     }
 
     /// The names by which clients reached the cluster.

@@ -77,7 +77,8 @@ extension PodExecutor {
             facts.binaryKeys[reference] = object?.binaryKeys
         }
         facts.services = try await services.variables(for: context.pod)
-        let volumesByName = try await volumes(of: context.spec.uid).merging(imageVolumes(spec, sandbox, context)) { $1 }
+        let ready = try await volumes.confirm(volumes(of: context.spec.uid), for: spec.json, of: context.pod, facts)
+        let volumesByName = try await ready.merging(imageVolumes(spec, sandbox, context)) { $1 }
         facts.volumes = Set(volumesByName.keys)
         facts.files = try await environmentFiles(spec.json, volumesByName)
         let environment = try Environment.variables(spec.json, context.pod, facts)

@@ -1,6 +1,7 @@
 // Builds the Node object and its status from the machine's facts and state. Messages match Kubernetes'. No I/O.
 import API
 import CRI
+import LocalVolumes
 import NodeHost
 import Pods
 
@@ -117,7 +118,7 @@ package enum NodeObject {
             })
         status["features"] = ["supplementalGroupsPolicy": .bool(report.abilities.hasStrictGroups)]
         let features: [String] = DeclaredFeature.allCases.map(\.rawValue) + configuration.traits.map(\.rawValue)
-        status["declaredFeatures"] = .array(features.sorted().map(JSON.string))
+        status["declaredFeatures"] = .array((features + [VolumePresence.workerFeature]).sorted().map(JSON.string))
         // Keep `volumesAttached`, which belongs to the attach/detach controller.
         status["volumesAttached"] = old["volumesAttached"]
         if !report.volumesInUse.isEmpty || old["volumesInUse"] != nil {

@@ -29,6 +29,8 @@ package enum KubeletRoute: Sendable, Equatable {
     case connect(target: String)
     /// `/tern/machine`: see `KubeletConfiguration.control`.
     case machine
+    /// `KeptVolume.path`, alone or with the name of a volume.
+    case keptVolumes(name: String?)
 
     /// The route of a request; nil for an unknown path.
     package init?(_ request: HTTPRequest) {
@@ -43,6 +45,8 @@ package enum KubeletRoute: Sendable, Equatable {
         case "runningpods" where parts.count == 1: self = .runningPods
         case "configz": self = .configz
         case "tern" where parts.dropFirst().first == "machine": self = .machine
+        case "tern" where parts.dropFirst().first == "kept-volumes" && parts.count <= 3:
+            self = .keptVolumes(name: parts.dropFirst(2).first)
         case "logs": self = .files
         case "steps" where parts.count == 2: self = .steps(uid: parts[1])
         case "metrics":

@@ -101,6 +101,7 @@ package final class KubeletService: HTTPService {
             // So that each action is in a master's audit log.
             guard Self.isMaster(request) else { return response.plain(403, "only masters may ask\n") }
             control.respond(to: request, response)
+        case .keptVolumes(let name): await serveKeptVolumes(request, response, name: name)
         case .pods: await servePods(response, runningOnly: false)
         case .runningPods: await servePods(response, runningOnly: true)
         case .metrics: await serveMetrics(response)

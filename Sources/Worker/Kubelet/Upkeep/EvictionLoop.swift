@@ -67,7 +67,8 @@ final class EvictionLoop: Sendable {
     /// Frees disk space that no running pod needs. Returns whether there was any.
     private func reclaimDisk() async -> Bool {
         let hasRemovedContainers: Bool = await removeContainers { _ in true }
-        return await housekeeping.removeUnusedImages() || hasRemovedContainers
+        if await housekeeping.removeUnusedImages() || hasRemovedContainers { return true }
+        return await executor.volumes.local.freeKeptVolumes()
     }
 
     private func check() async {

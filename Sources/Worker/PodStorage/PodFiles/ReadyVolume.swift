@@ -1,8 +1,17 @@
 // The result of preparing a pod's volume: a `ReadyVolume` that containers can mount, or a `VolumeError`.
 import NetGRPC
+import System
 
 /// A volume that can be mounted into containers.
 package struct ReadyVolume: Sendable, Equatable {
+    /// The directory of a local volume, and the pod's mount of it, which keeps showing what the pod began with.
+    struct Origin: Sendable, Equatable {
+        var directory: String
+        var mountPoint: String
+        var isProvisioned: Bool
+    }
+
+    var origin: Origin?
     /// The volume's path on this machine.
     package var path: String
     /// Whether the volume is always mounted read-only, regardless of the container's `volumeMounts`.
@@ -23,6 +32,12 @@ package struct ReadyVolume: Sendable, Equatable {
     package init(image: String) {
         self.init(path: "", isReadOnly: true, isRelabelled: false)
         self.image = image
+    }
+
+    /// Whether both paths exist and lead to one file.
+    static func isSame(_ path: String, _ other: String) -> Bool {
+        guard let first = Files.status(path), let second = Files.status(other) else { return false }
+        return first.isSameFile(as: second)
     }
 }
 

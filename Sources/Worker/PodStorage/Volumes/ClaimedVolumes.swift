@@ -1,8 +1,9 @@
 // Prepares the volumes behind PersistentVolumeClaims: CSI volumes, local directories and block devices, and NFS shares.
-// A directory of the built-in provisioner is created for its first pod; others must exist. Sizes are not enforced, so a
-// directory can fill its disk.
+// A directory of the built-in provisioner is created once (`LocalVolumeGate`); others must exist. Sizes are not
+// enforced, so a directory can fill its disk.
 import API
 import Glibc
+import LocalVolumes
 import NodeHost
 import System
 
@@ -15,13 +16,12 @@ package struct ClaimedVolumes {
     private let programs: ProgramRunner
     /// Mounts an NFS share. The arguments are the PersistentVolume's `spec.nfs`, the directory's name and the options.
     private let mountShare: (JSON, String, [String]) async throws -> ReadyVolume
-    private let usage: LocalVolumeUsage
-    /// Serializes the `fsGroup` changes of a volume.
-    private static let turns = KeyedLock()
+    private let store: LocalVolumeStore
+    private var usage: LocalVolumeUsage { store.usage }
 
     package init(
         rootDirectory: String, client: any ObjectClient, drivers: DriverVolumes? = nil,
-        programs: ProgramRunner = .none,
+        programs: ProgramRunner = .none, store: LocalVolumeStore? = nil,
         mountShare: @escaping (JSON, String, [String]) async throws -> ReadyVolume = { _, _, _ in
             throw VolumeError("directories of NFS servers are not supported here")
         }
@@ -31,7 +31,7 @@ package struct ClaimedVolumes {
         self.drivers = drivers
         self.programs = programs
         self.mountShare = mountShare
-        usage = LocalVolumeUsage(rootDirectory: rootDirectory)
+        self.store = store ?? LocalVolumeStore(rootDirectory: rootDirectory)
     }
 
     /// Returns the name of the claim behind a `persistentVolumeClaim` or `ephemeral` volume; nil for other volumes.
@@ -71,16 +71,36 @@ package struct ClaimedVolumes {
         if persistentVolume["spec", "volumeMode"] == "Block" {
             return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly)
         }
-        let path = try await prepareDirectory(of: persistentVolume, for: pod.uid, group, isReadOnly: isReadOnly)
-        if !isProvisioned(persistentVolume) {
-            guard persistentVolume["spec", "local"] != nil else {
-                return ReadyVolume(path: path, isReadOnly: isReadOnly, isRelabelled: false)
-            }
-            try await recordUseAndSetGroup(path, persistentVolume.name, pod, isReadOnly ? nil : group)
+        if !isProvisioned(persistentVolume), let host = persistentVolume["spec", "hostPath"] {
+            let path: String = try await PodVolumes.validatedHostPath(host)
+            return ReadyVolume(path: path, isReadOnly: isReadOnly, isRelabelled: false)
         }
-        let isWritable: Bool = !isReadOnly && !Self.mountOptions(persistentVolume).contains("ro")
-        let mounted: String = try await mount(path, of: persistentVolume, for: pod.uid)
-        return ReadyVolume(path: mounted, isReadOnly: isReadOnly, isRelabelled: isWritable)
+        let gate = LocalVolumeGate(store: store, client: client, claim: claim, volume: persistentVolume)
+        return try await prepareLocal(gate, pod, group, isReadOnly: isReadOnly)
+    }
+
+    /// Prepares a provisioned directory, or the directory or file system of a PersistentVolume of the type `local`.
+    private func prepareLocal(
+        _ gate: LocalVolumeGate, _ pod: JSON, _ group: gid_t?, isReadOnly: Bool
+    ) async throws -> ReadyVolume {
+        let volume: JSON = gate.volume
+        let isProvisioned: Bool = isProvisioned(volume)
+        let path: String =
+            isProvisioned
+            ? try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
+            : try await existingDirectory(gate, for: pod.uid, isReadOnly: isReadOnly)
+        // One turn for both steps, so that the directory is not set aside before the pod counts as its user.
+        try await store.withTurn(of: volume.name) { [store] in
+            let record: LocalVolumeRecord? =
+                isProvisioned ? try await gate.current().openDirectory(for: pod.uid, group: group) : nil
+            try await Self.recordUseAndSetGroup(path, volume.name, record, pod, isReadOnly ? nil : group, store)
+        }
+        let isWritable: Bool = !isReadOnly && !Self.mountOptions(volume).contains("ro")
+        let mounted: String = try await mount(path, of: volume, for: pod.uid)
+        var ready = ReadyVolume(path: mounted, isReadOnly: isReadOnly, isRelabelled: isWritable)
+        ready.origin = ReadyVolume.Origin(
+            directory: path, mountPoint: usage.mountPoint(volume.name, of: pod.uid), isProvisioned: isProvisioned)
+        return ready
     }
 
     private static func mountOptions(_ volume: JSON) -> [String] {
@@ -88,7 +108,7 @@ package struct ClaimedVolumes {
     }
 
     private func hold(_ volume: String, for uid: String) async throws {
-        try await Self.turns.withLock("\(rootDirectory) \(volume)") { [usage] in
+        try await store.withTurn(of: volume) { [usage] in
             guard try usage.addOnlyUser(volume, by: uid) else {
                 throw VolumeError("volume uses the ReadWriteOncePod access mode and is already in use by another pod")
             }
@@ -98,8 +118,12 @@ package struct ClaimedVolumes {
     /// Mounts a local volume in the pod's directory. Returns the path for containers: that mount if it has options,
     /// and otherwise the directory itself, with the mounts inside it.
     private func mount(_ directory: String, of volume: JSON, for uid: String) async throws -> String {
-        let path: String = usage.mountPoint(volume.name, of: uid)
+        let (path, isProvisioned): (String, Bool) = (usage.mountPoint(volume.name, of: uid), isProvisioned(volume))
         try await TimedFileOperation.run("mount", directory) { [usage] in
+            if isProvisioned, try usage.isMounted(volume.name, for: uid), !ReadyVolume.isSame(directory, path) {
+                // The directory was lost and is back, and the mount still shows the old one.
+                try Files.unmount(path)
+            }
             if try !usage.isMounted(volume.name, for: uid) { try Files.bindMount(directory, at: path) }
             // Otherwise the pod's end would unmount what others have mounted inside the volume.
             guard Glibc.mount(nil, path, nil, UInt(MS_SLAVE), nil) == 0 else { throw FileError("mount", path) }
@@ -116,7 +140,7 @@ package struct ClaimedVolumes {
     private func deviceDirectory(_ volume: JSON, _ uid: String) -> String { "\(devicesDirectory(uid))/\(volume.name)" }
 
     /// Expands the pod's local volumes whose PersistentVolume has grown, and returns the errors. For a directory, only
-    /// the claim's status changes.
+    /// the claim's status changes. It also reports a provisioned directory that has vanished under the pod.
     package func expandVolumes(of pod: JSON) async -> [VolumeError] {
         var errors: [VolumeError] = []
         for name in usage.volumes(of: pod.uid) {
@@ -129,9 +153,10 @@ package struct ClaimedVolumes {
 
     private func expandVolume(_ name: String, of pod: JSON) async throws {
         let volume: JSON = try await client.get(.persistentVolumes, namespace: nil, name: name)
-        guard !isProvisioned(volume), let claimName = volume["spec", "claimRef", "name"]?.string,
+        guard let claimName = volume["spec", "claimRef", "name"]?.string,
             let path = volume["spec", "local", "path"]?.string
         else { return }
+        if isProvisioned(volume) { return try await watchDirectory(of: volume, claim: claimName, pod) }
         let claim: JSON = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let isWritten: Bool = (pod["spec", "volumes"]?.elements ?? []).contains {
             Self.claimName($0, of: pod) == claimName && $0["persistentVolumeClaim", "readOnly"] != true
@@ -155,6 +180,24 @@ package struct ClaimedVolumes {
             DriverVolumes.resizedStatusPatch(of: claim, to: size.quantity))
     }
 
+    /// Reads the claim only if the directory is missing, or is back after it was reported as lost.
+    private func watchDirectory(of volume: JSON, claim name: String, _ pod: JSON) async throws {
+        let path: String = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
+        try await store.withTurn(of: volume.name) { [store, client] in
+            let (exists, isOwn): (Bool, Bool) = try await TimedFileOperation.run("stat", path) {
+                (Files.exists(path), ReadyVolume.isSame(path, store.usage.mountPoint(volume.name, of: pod.uid)))
+            }
+            guard !exists || (isOwn && store.isReportedLost(volume.name)) else { return }
+            let claim: JSON = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
+            guard claim.uid == volume["spec", "claimRef", "uid"]?.string else { return }
+            let gate: LocalVolumeGate = LocalVolumeGate(store: store, client: client, claim: claim, volume: volume)
+            if exists { return try await gate.report(nil) }
+            var failure: VolumeError = await gate.refusal(.missing)
+            failure.eventReason = "VolumeLost"
+            throw failure
+        }
+    }
+
     /// Whether Tern's built-in provisioner created the PersistentVolume.
     private func isProvisioned(_ volume: JSON) -> Bool {
         volume.annotations["pv.kubernetes.io/provisioned-by"] == LocalStorage.provisioner
@@ -172,57 +215,37 @@ package struct ClaimedVolumes {
         return ready
     }
 
-    /// Returns the directory of a provisioned, hostPath or local volume, after creating or mounting it if necessary.
-    private func prepareDirectory(
-        of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool
-    ) async throws -> String {
-        if isProvisioned(volume) {
-            let path = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
-            // Record the use first, so that the directory is not deleted before the pod's containers have stopped.
-            try usage.addUser(volume.name, by: uid)
-            // The closure runs on its own thread, with a timeout. "mkdir" and `path` only label errors.
-            return try await TimedFileOperation.run("mkdir", path) { [rootDirectory] in
-                LocalVolumeCleaner.restrictParentDirectory(below: rootDirectory)
-                return try Self.makeDirectory(path, group)
-            }
+    /// Returns the directory of a PersistentVolume of the type `local`, after mounting its device if it has one.
+    private func existingDirectory(_ gate: LocalVolumeGate, for uid: String, isReadOnly: Bool) async throws -> String {
+        let volume: JSON = gate.volume
+        guard let local = volume["spec", "local", "path"] else {
+            throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
         }
-        if let host = volume["spec", "hostPath"] { return try await PodVolumes.validatedHostPath(host) }
-        if let local = volume["spec", "local", "path"] {
-            guard let device = try await LocalDevice.find(local.string ?? "") else {
-                return try await PodVolumes.validatedHostPath(["path": local, "type": "Directory"])
-            }
-            let path = deviceDirectory(volume, uid)
-            try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
-                .mount(at: path, isReadOnly: isReadOnly)
-            return path
+        guard let device = try await LocalDevice.find(local.string ?? "") else {
+            return try await PodVolumes.validatedHostPath(["path": local, "type": "Directory"])
         }
-        throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
+        let path = deviceDirectory(volume, uid)
+        try await gate.openDevice(
+            LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs), at: path, isReadOnly: isReadOnly)
+        return path
     }
 
     /// Records the pod as a user of a local volume, and applies its `fsGroup` if it is the only user. A volume that
     /// another pod already uses keeps its ownership. `volume` is the PersistentVolume's name, and a nil `group` leaves
-    /// the ownership unchanged.
-    private func recordUseAndSetGroup(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
-        guard let group else { return try usage.addUser(volume, by: pod.uid) }
-        try await Self.turns.withLock("\(rootDirectory) \(volume)") { [usage] in
-            guard try usage.beginOwnershipChange(volume, by: pod.uid) else { return }
-            try await VolumeOwnership.setGroup(
-                path, to: group,
-                skipIfRootMatches: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
-            try usage.endOwnershipChange(volume, by: pod.uid)
+    /// the ownership unchanged. The caller has the volume's turn.
+    private static func recordUseAndSetGroup(
+        _ path: String, _ volume: String, _ record: LocalVolumeRecord?, _ pod: JSON, _ group: gid_t?,
+        _ store: LocalVolumeStore
+    ) async throws {
+        guard let group, group != record?.settledGroup else { return try store.usage.addUser(volume, by: pod.uid) }
+        guard try store.usage.beginOwnershipChange(volume, by: pod.uid) else { return }
+        if var changed = record, changed.settledGroup != nil {
+            changed.settledGroup = nil
+            try await TimedFileOperation.run("write", path) { [changed] in store.save(changed, of: volume) }
         }
-    }
-
-    /// Creates a volume's directory. It is world-writable, because the users that its pods run as are not known. An
-    /// existing directory keeps its mode, which a pod may have changed.
-    private static func makeDirectory(_ path: String, _ group: gid_t?) throws(FileError) -> String {
-        if Files.isRealDirectory(path) { return path }
-        let temporaryPath = path + ".new"
-        try Files.makeDirectory(Files.parent(of: path), mode: 0o700)
-        try Files.makeDirectory(temporaryPath, exactMode: 0o700)
-        if let group { try Files.changeOwner(temporaryPath, group: group) }
-        try Files.changeMode(temporaryPath, group == nil ? 0o777 : 0o2777)
-        try Files.rename(temporaryPath, to: path)
-        return path
+        try await VolumeOwnership.setGroup(
+            path, to: group,
+            skipIfRootMatches: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
+        try store.usage.endOwnershipChange(volume, by: pod.uid)
     }
 }

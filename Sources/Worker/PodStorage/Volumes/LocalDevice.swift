@@ -6,6 +6,9 @@ import Glibc
 import NodeHost
 import System
 
+/// A device that should have a file system has none.
+struct BlankDevice: Error {}
+
 struct LocalDevice: Sendable {
     /// The time limit for formatting or checking a disk, which takes long on a large one. Its pod waits.
     private static let longTimeoutSeconds = 24 * 3600
@@ -39,14 +42,15 @@ struct LocalDevice: Sendable {
         }
     }
 
-    /// Mounts the file system at `path`, unless it is there already.
-    func mount(at path: String, isReadOnly: Bool) async throws {
+    /// Mounts the file system at `path`, unless it is there already. Without `mayFormat`, a device without one is an
+    /// error: `BlankDevice`.
+    func mount(at path: String, isReadOnly: Bool, mayFormat: Bool) async throws {
         guard type.allSatisfy({ $0.isLetter || $0.isNumber }) else { throw VolumeError("invalid fsType \(type)") }
         let isReadOnly = isReadOnly || options.contains("ro")
         try await Self.turns.withLock(device) {
             if try Files.mountPoints(below: Files.parent(of: path)).contains(path) { return }
             let isInUse = try await isInUse()
-            if !isInUse { try await prepare(isReadOnly: isReadOnly) }
+            if !isInUse { try await prepare(isReadOnly: isReadOnly, mayFormat: mayFormat) }
             try Files.makeDirectory(path, mode: 0o750)
             var outcome = try await mount(path, access: isReadOnly ? "-r" : "-w")
             // If the device is already mounted writable, the kernel refuses a read-only mount. Mount it writable
@@ -79,12 +83,13 @@ struct LocalDevice: Sendable {
     }
 
     /// Runs fsck on the file system, or formats the device if it is empty.
-    private func prepare(isReadOnly: Bool) async throws {
+    private func prepare(isReadOnly: Bool, mayFormat: Bool) async throws {
         let probe = try await run(["blkid", "-p", "-s", "TYPE", "-o", "value", device])
         // blkid exits with 2 if it recognizes no file system.
         guard probe.status == 0 || probe.status == 2 else { throw failure("blkid", probe) }
         let detectedType = String(decoding: probe.output, as: UTF8.self).filter { !$0.isWhitespace }
         if detectedType.isEmpty {
+            guard mayFormat else { throw BlankDevice() }
             guard !isReadOnly else { throw VolumeError("\(device) has no file system, and the volume is read-only") }
             return try await format()
         }

@@ -1,25 +1,28 @@
-// Deletes the directories of released local volumes. The controller lists their names in an annotation of the Node
-// (`LocalStorage`), and a name is removed from it once its directory is gone. A directory stays while a container on
-// this node may use it, even if the API no longer has that pod. Only directories of Tern's provisioner are touched.
+// Takes the directories of released local volumes out of use. The controller lists their names in an annotation of the
+// Node (`LocalStorage`), and a name is removed from it once `LocalVolumeStore` keeps its directory or erases it. A
+// directory stays while a container on this node may use it, even if the API no longer has that pod.
 import API
+import LocalVolumes
 import Logging
 import NodeHost
+import Polling
 import System
 
 package final class LocalVolumeCleaner: Sendable {
     private let configuration: KubeletConfiguration
     private let client: any ObjectClient
     private let logger: Logger
-    private let usage: LocalVolumeUsage
+    private let store: LocalVolumeStore
     private static let retryDelay = Duration.seconds(5)
-    /// The time limit for deleting a volume, which takes long for a large one.
-    private static let removalSecondsMax: Int64 = 24 * 3600
+    private static let sweepInterval: Duration = .seconds(10)
 
-    package init(_ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger) {
+    package init(
+        _ configuration: KubeletConfiguration, client: any ObjectClient, store: LocalVolumeStore? = nil, logger: Logger
+    ) {
         self.configuration = configuration
         self.client = client
         self.logger = logger
-        usage = LocalVolumeUsage(rootDirectory: configuration.rootDirectory)
+        self.store = store ?? LocalVolumeStore(rootDirectory: configuration.rootDirectory)
     }
 
     /// Returns the directory of a provisioned volume. Throws for a name that is unsafe or not the provisioner's.
@@ -49,6 +52,39 @@ package final class LocalVolumeCleaner: Sendable {
             logger.warning(
                 "failed to restrict access to the directory of local volumes", metadata: ["error": "\(error)"])
         }
+        await withTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { await self.learnStartRevision() }
+            tasks.addTask { await self.keepSweeping() }
+            await followRemovals()
+        }
+    }
+
+    private func learnStartRevision() async {
+        let options: ListOptions = ListOptions(fieldSelector: "metadata.name=\(configuration.nodeName)")
+        while true {
+            do {
+                store.startRevision = UInt64(try await client.list(.nodes, namespace: nil, options).resourceVersion)
+                return
+            } catch { logger.debug("failed to read the store's revision", metadata: ["error": "\(error)"]) }
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+        }
+    }
+
+    private func keepSweeping() async {
+        var hasFailed: Bool = false
+        while true {
+            do {
+                try await store.sweep(now: Timestamp.nowSeconds())
+                hasFailed = false
+            } catch {
+                if !hasFailed { logger.warning("failed to erase kept volumes", metadata: ["error": "\(error)"]) }
+                hasFailed = true
+            }
+            do { try await Beat.sleep(atMost: Self.sweepInterval) } catch { return }
+        }
+    }
+
+    private func followRemovals() async {
         let scope = InformerScope(.nodes, fieldSelector: "metadata.name=\(configuration.nodeName)")
         let (triggers, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let nodeInformer = Informer(client, scope) { LocalStorage.removals($0) }
@@ -75,15 +111,17 @@ package final class LocalVolumeCleaner: Sendable {
             let names = LocalStorage.removals(node)
             if names.isEmpty { return true }
             var remaining: [String] = []
-            for name in names where await !remove(name) { remaining.append(name) }
+            let claims: [String: String] = KeptVolume.claims(toRemoveFrom: node)
+            for name in names where await !remove(name, claim: claims[name]) { remaining.append(name) }
             guard remaining.count < names.count else { return false }
             let annotationValue: JSON = remaining.isEmpty ? .null : .string(remaining.joined(separator: ","))
-            let patch: JSON = [
+            var patch: JSON = [
                 "metadata": [
                     "resourceVersion": .string(node.resourceVersion),
                     "annotations": [LocalStorage.removalList: annotationValue]
                 ]
             ]
+            if remaining.isEmpty { patch["metadata", "annotations", KeptVolume.claimsAnnotation] = JSON?.some(.null) }
             _ = try await client.patch(
                 .nodes, namespace: nil, name: configuration.nodeName, subresource: nil, type: .merge, patch)
             return remaining.isEmpty
@@ -93,19 +131,10 @@ package final class LocalVolumeCleaner: Sendable {
         }
     }
 
-    /// Deletes a volume's directory. Returns true if its name can leave the list, which an invalid name can too.
-    private func remove(_ name: String) async -> Bool {
+    /// Returns true if the volume's name can leave the list, which an invalid name can too.
+    private func remove(_ name: String, claim: String?) async -> Bool {
         do {
-            let path = try Self.path(name, below: configuration.rootDirectory)
-            let users = try usage.users(of: name)
-            guard users.isEmpty else {
-                logger.debug(
-                    "not removing a volume that pods still use", metadata: ["volume": "\(name)", "pods": "\(users)"])
-                return false
-            }
-            try await TimedFileOperation.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }
-            logger.info("volume removed", metadata: ["volume": "\(name)"])
-            return true
+            return try await store.release(name, claim: claim)
         } catch let error as VolumeError {
             logger.warning("failed to remove a volume", metadata: ["error": "\(error.message)"])
             return true

@@ -51,6 +51,11 @@ struct LocalVolumeUsage: Sendable {
         return try Files.mountPoints(below: Files.parent(of: path)).contains(path)
     }
 
+    /// Whether some pod has this very directory mounted as the volume.
+    func isInUse(_ directory: String, as volume: String) throws(FileError) -> Bool {
+        try users(of: volume).contains { ReadyVolume.isSame(directory, mountPoint(volume, of: $0)) }
+    }
+
     /// Records the pod as the volume's only user. Returns false if another pod is.
     func addOnlyUser(_ volume: String, by uid: String) throws(FileError) -> Bool {
         guard try pods(with: .onlyUser, for: volume).allSatisfy({ $0 == uid }) else { return false }

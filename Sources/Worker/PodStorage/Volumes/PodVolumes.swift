@@ -10,6 +10,8 @@ import System
 
 package struct PodVolumes: Sendable {
     package let rootDirectory: String
+    /// The volumes of the built-in provisioner.
+    package let local: LocalVolumeStore
     private let client: any ObjectClient
     private let files: VolumeFiles
     private let programs: ProgramRunner
@@ -28,6 +30,7 @@ package struct PodVolumes: Sendable {
         self.programs = programs
         self.drivers = drivers
         self.rootDirectory = rootDirectory
+        local = LocalVolumeStore(rootDirectory: rootDirectory)
         self.client = client
         self.files = files
     }
@@ -65,6 +68,28 @@ package struct PodVolumes: Sendable {
         var ready: [String: ReadyVolume] = [:]
         for name in ordered { ready[name] = try outcomes[name]?.get() }
         return ready
+    }
+
+    /// Returns the pod's volumes for the start of one container. A runtime creates a missing host path, so each local
+    /// directory must still be the one that the pod began with. A provisioned one that is not is prepared again. For
+    /// another one the container gets the pod's mount, as in Kubernetes.
+    package func confirm(
+        _ ready: [String: ReadyVolume], for container: JSON, of pod: JSON, _ facts: PodFacts
+    ) async throws -> [String: ReadyVolume] {
+        var confirmed: [String: ReadyVolume] = ready
+        for name in (container["volumeMounts"]?.elements ?? []).map(Self.name) {
+            guard let origin = confirmed[name]?.origin else { continue }
+            let isSame: Bool = try await TimedFileOperation.run("stat", origin.directory) {
+                ReadyVolume.isSame(origin.directory, origin.mountPoint)
+            }
+            if isSame { continue }
+            if origin.isProvisioned {
+                confirmed[name] = try await prepare(pod, facts, only: [name])[name]
+            } else {
+                confirmed[name]?.path = origin.mountPoint
+            }
+        }
+        return confirmed
     }
 
     private typealias Outcomes = [String: Result<ReadyVolume, VolumeError>]
@@ -139,7 +164,7 @@ package struct PodVolumes: Sendable {
         }
         if let claim = ClaimedVolumes.claimName(volume, of: pod) {
             let claimed = ClaimedVolumes(
-                rootDirectory: rootDirectory, client: client, drivers: drivers, programs: programs,
+                rootDirectory: rootDirectory, client: client, drivers: drivers, programs: programs, store: local,
                 mountShare: { try await mountNFS($0, $1, pod.uid, options: $2) })
             return try await claimed.prepare(volume, claim: claim, pod, group: group)
         }
@@ -204,7 +229,8 @@ package struct PodVolumes: Sendable {
             }
         }
         if let drivers { errors += await drivers.refresh(pod, group: group) }
-        let claimed: ClaimedVolumes = ClaimedVolumes(rootDirectory: rootDirectory, client: client, programs: programs)
+        let claimed: ClaimedVolumes = ClaimedVolumes(
+            rootDirectory: rootDirectory, client: client, programs: programs, store: local)
         return errors + (await claimed.expandVolumes(of: pod))
     }
 

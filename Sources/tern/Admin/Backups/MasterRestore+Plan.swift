@@ -52,7 +52,7 @@ extension MasterRestore {
             plan.keys = KeyRing(try EncryptionConfiguration(text: try Files.read(keyFile), file: keyFile))
         }
         plan.files = files
-        plan.notes = plan.store.awaitFencingReports(keys: plan.keys)
+        plan.notes = plan.store.distrustNodes(keys: plan.keys)
         readConfig(into: &plan)
         let added: [String] = plan.kept?.arguments(beside: settings.arguments) { $1 } ?? []
         do { try check.require(.master, added + settings.arguments) } catch {

@@ -19,8 +19,24 @@ extension Generation {
 }
 
 extension NewStore {
-    /// Keeps fenced pods from starting until the fencing nodes have reported. Returns the lines for the operator.
-    mutating func awaitFencingReports(keys: KeyRing? = nil) -> [String] {
+    /// Guards against what may have happened on the nodes since this state. Returns the lines for the operator.
+    mutating func distrustNodes(keys: KeyRing? = nil) -> [String] {
+        withdrawEmptyStarts(keys: keys) + awaitFencingReports(keys: keys)
+    }
+
+    private mutating func withdrawEmptyStarts(keys: KeyRing?) -> [String] {
+        var objects: RestoredObjects = RestoredObjects(records, revision: revision, keys: keys)
+        do {
+            try objects.withdrawEmptyStarts()
+            records = objects.records
+            return []
+        } catch {
+            return ["warning: \(error), so a volume that was first used after this state may start empty"]
+        }
+    }
+
+    /// Keeps fenced pods from starting until the fencing nodes have reported.
+    private mutating func awaitFencingReports(keys: KeyRing?) -> [String] {
         var objects: RestoredObjects = RestoredObjects(records, revision: revision, keys: keys)
         do {
             let nodes: [String] = try objects.awaitFencingReports()

@@ -1,5 +1,5 @@
 // Restores deleted objects as they were at a time or revision, from the history of the store or from a
-// backup. It creates missing objects and changes no existing one.
+// backup. It creates missing objects, and changes no existing one except the released volume of a claim.
 import API
 import APIClient
 import Identity
@@ -27,7 +27,9 @@ package struct Undeletion {
     package func run(_ objects: [String], namespace: String, _ mode: Mode) async throws -> CommandReport {
         let schema = SchemaTable()
         let selection = try Selection(objects, namespace: namespace, schema: schema)
-        let past = try await withScratchFolder("undelete") { try await pastObjects(selection, schema, in: $0) }
+        let (past, volumes) = try await withScratchFolder("undelete") {
+            try await pastObjects(selection, schema, in: $0)
+        }
         guard !past.isEmpty else {
             throw CommandFailure("nothing of that existed then: try an earlier time, or another namespace with -n")
         }
@@ -40,7 +42,7 @@ package struct Undeletion {
         ]
         switch mode {
         case .restore:
-            try await create(plan, client)
+            try await create(plan, VolumeUndeletion(client: client, pastVolumes: volumes), client)
             return CommandReport("", tree)
         case .showSteps:
             let steps = plan.steps.map { "would create  \($0.past.key)" + ($0.note.map { "  (\($0))" } ?? "") }
@@ -57,9 +59,10 @@ package struct Undeletion {
     // MARK: - Reading the old objects
 
     /// Reads the selected objects as they were at the target time, from `--from` or from a fresh snapshot of the store.
+    /// Also returns the PersistentVolumes of the claims among them, by name.
     private func pastObjects(
         _ selection: Selection, _ schema: SchemaTable, in folder: String
-    ) async throws -> [DeletedObject] {
+    ) async throws -> (objects: [DeletedObject], volumes: [String: JSON]) {
         var file = from ?? "\(folder)/\(BackupName.store)"
         let configuredKeyFile =
             target.layout == nil ? try target.machine.settings(.master)?["--encryption-provider-config"] : nil
@@ -76,13 +79,36 @@ package struct Undeletion {
         } else if from == nil {
             try await target.store().saveSnapshot(to: file)
         }
-        let contents = try SnapshotContents(path: file, target: time)
-        return Self.objects(contents, selection, schema, try SnapshotKeys(keyFiles))
+        let contents: SnapshotContents
+        do { contents = try SnapshotContents(path: file, target: time) } catch {
+            return try await keptClaims(selection, insteadOf: error)
+        }
+        let keys: SnapshotKeys = try SnapshotKeys(keyFiles)
+        let past: [DeletedObject] = Self.objects(contents, schema, keys) { resource, namespace, name in
+            selection.contains(resource, namespace: namespace, name: name)
+        }
+        let names: Set<String> = Set(past.filter(\.holdsData).compactMap { $0.tree["spec", "volumeName"]?.string })
+        let volumes: [DeletedObject] =
+            names.isEmpty ? [] : Self.objects(contents, schema, keys) { $0 == .persistentVolumes && names.contains($2) }
+        return (past, Dictionary(volumes.map { ($0.tree.name, $0.tree) }, uniquingKeysWith: { first, _ in first }))
+    }
+
+    /// The workers have the claims of their kept volumes for longer than the store has its history.
+    private func keptClaims(
+        _ selection: Selection, insteadOf error: any Error
+    ) async throws -> (objects: [DeletedObject], volumes: [String: JSON]) {
+        guard from == nil, case .time(let milliseconds) = time else { throw error }
+        let (claims, volumes) = try await VolumeUndeletion.keptClaims(
+            selection, at: Double(milliseconds) / 1000, try await target.connect().client)
+        guard !claims.isEmpty else { throw error }
+        printError("note: only claims with a kept volume come back, and other objects need --from: \(error)")
+        return (claims, volumes)
     }
 
     /// Decrypts and decodes the snapshot's selected objects. Resources that cannot be created are skipped.
     private static func objects(
-        _ contents: SnapshotContents, _ selection: Selection, _ schema: SchemaTable, _ keys: SnapshotKeys
+        _ contents: SnapshotContents, _ schema: SchemaTable, _ keys: SnapshotKeys,
+        where isSelected: (GroupVersionResource, _ namespace: String, _ name: String) -> Bool
     ) -> [DeletedObject] {
         let served = Dictionary(
             schema.served.filter { $0.verbs.contains("create") }.map { (StoreKey.prefix($0.resource), $0) },
@@ -93,8 +119,7 @@ package struct Undeletion {
             let parts = record.key.text.split(byte: "/", omittingEmptySubsequences: false)
             guard parts.count >= 5, let kind = served[parts[..<4].joined(separator: "/") + "/"],
                 parts.count == (kind.isNamespaced ? 6 : 5), let name = parts.last,
-                selection.contains(
-                    kind.resource, namespace: kind.isNamespaced ? String(parts[4]) : "", name: String(name))
+                isSelected(kind.resource, kind.isNamespaced ? String(parts[4]) : "", String(name))
             else { return true }
             let value: [UInt8]
             do throws(EncryptionError) { value = try keys.decrypted(record).value } catch {
@@ -133,22 +158,35 @@ package struct Undeletion {
         var namespace: String
     }
 
-    private func create(_ plan: UndeletePlan, _ client: RESTClient) async throws {
+    private func create(_ plan: UndeletePlan, _ volumes: VolumeUndeletion, _ client: RESTClient) async throws {
         // Maps the old UID of each recreated object to its new one, so that owner references can be updated.
         var newUIDs: [String: String] = [:]
         var failures = 0
         for step in plan.steps {
             let object = step.object(newUIDs, present: plan.present)
-            do throws(StatusError) {
+            do {
+                let obstacle: String? = step.past.holdsData ? try await volumes.prepare(object) : nil
                 let created = try await ObjectRestorer.create(step.past.resource, object, client)
                 newUIDs[step.past.tree.uid] = created.uid
-                var notes: [String] = step.note.map { [$0] } ?? []
+                var notes: [String] = [step.note, obstacle].compactMap { $0 }
+                if step.past.holdsData, obstacle == nil, let note = await volumes.finish(object) { notes.append(note) }
                 if step.past.resource == .services { notes += ServiceUndeletion.changes(from: object, to: created) }
                 printLine("created  \(step.past.key)" + notes.map { "  (\($0))" }.joined())
             } catch {
                 failures += 1
-                printLine("failed   \(step.past.key): \(error.message)")
+                printLine("failed   \(step.past.key): \((error as? StatusError)?.message ?? "\(error)")")
+                guard !step.past.holdsData else {
+                    throw CommandFailure("stopped, so that no workload makes this claim anew: fix that and repeat")
+                }
             }
+        }
+        for step in plan.steps where step.past.holdsData && !step.owners.isEmpty {
+            guard let owners = step.object(newUIDs, present: plan.present)["metadata", "ownerReferences"] else {
+                continue
+            }
+            _ = try await client.patch(
+                step.past.resource, namespace: step.past.tree.namespace, name: step.past.tree.name, subresource: nil,
+                type: .merge, ["metadata": ["ownerReferences": owners]])
         }
         printLine("\(plan.steps.count - failures) objects came back, \(plan.skipped.count) were left")
         guard failures == 0 else { throw CommandFailure("\(failures) objects did not come back: fix that and repeat") }

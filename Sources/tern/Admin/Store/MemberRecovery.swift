@@ -78,7 +78,7 @@ package struct MemberRecovery {
         let others = state.sortedMembers.filter { $0.id != id && stopped.configuration.contains($0.id) }
         // The content of the new cluster's store. It is written only after the operator has accepted the plan.
         var store = try stopped.begin(after: bumpRevision ?? Generation.bumpNow(from: state.revision))
-        let fencingNotes: [String] = store.awaitFencingReports()
+        let fencingNotes: [String] = store.distrustNodes()
         let lastApplied = state.counters.applied
         var summary = [
             "kept:  \(state.view.keyCount) keys up to revision \(state.revision)",

@@ -84,7 +84,7 @@ package enum Snapshots {
         let bump: Int64 = try newCluster.bump(for: contents)
         let cluster = try newCluster.cluster(of: contents.digest, contents.target, bump: bump)
         var store = contents.begin(after: bump)
-        let fencingNotes: [String] = store.awaitFencingReports()
+        let fencingNotes: [String] = store.distrustNodes()
         try store.write(
             to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.id,
             witness: cluster.witness)

@@ -14,7 +14,7 @@ struct UndeleteCommand: ReportingCommand {
 
             Objects that exist are left as they are. Objects owned by a controller, such as a Deployment's pods, are \
             recreated by that controller. A master keeps history for five to ten minutes; --from FILE reaches further \
-            back.
+            back. A claim comes back with its volume, and one of the class local needs no backup for a day.
             """)
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, json, yaml }
     @Argument(

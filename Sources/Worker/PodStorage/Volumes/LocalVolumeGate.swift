@@ -1,0 +1,114 @@
+// Decides whether a pod may have a volume on this node's own disks. Missing data is made anew only with the permission
+// `EmptyStart`. The claim says that the data is present before a container can write, which ends that permission.
+import API
+import Glibc
+import LocalVolumes
+import Logging
+import NodeHost
+import System
+
+struct LocalVolumeGate: Sendable {
+    /// The time limit for looking at a volume, which may read the status of all its files.
+    private static let lookSecondsMax: Int64 = 3600
+
+    let store: LocalVolumeStore
+    let client: any ObjectClient
+    let claim: JSON
+    let volume: JSON
+
+    private var presence: VolumePresence { VolumePresence(of: claim) }
+
+    /// Reads the claim again unless its data is present, because another pod may have used the permission meanwhile.
+    func current() async throws -> LocalVolumeGate {
+        if case .present = presence { return self }
+        let read: JSON = try await client.get(.persistentVolumeClaims, namespace: claim.namespace, name: claim.name)
+        guard read.uid == claim.uid else { throw VolumeError("volume \"\(volume.name)\" belongs to another claim") }
+        return LocalVolumeGate(store: store, client: client, claim: read, volume: volume)
+    }
+
+    /// Returns the record of a provisioned volume whose directory is ready, and throws if its data is lost. `group` is
+    /// the pod's `fsGroup`. The caller has the volume's turn.
+    func openDirectory(for uid: String, group: gid_t?) async throws -> LocalVolumeRecord {
+        let path: String = store.folder.directory(volume.name)
+        let (sighting, stored): (LocalVolumeSighting, LocalVolumeRecord?) = try await TimedFileOperation.run(
+            "stat", path, seconds: Self.lookSecondsMax
+        ) { try look(at: path) }
+        let mayStartEmpty: Bool = EmptyStart.isAllowed(volume, claim) || (stored == nil && isNewerThanWorker)
+        if sighting != .data, !mayStartEmpty { throw await refusal(sighting == .nothing ? .missing : .beingCopied) }
+        let record: LocalVolumeRecord = try await TimedFileOperation.run("mkdir", path) {
+            var record: LocalVolumeRecord = stored ?? LocalVolumeRecord(claim: claim)
+            record.note(claim, volume)
+            guard sighting == .nothing else { return try adopt(path, record, stored: stored, for: uid, group: group) }
+            try store.folder.make(volume.name, group: group, &record)
+            return record
+        }
+        do { try await report(nil) } catch {
+            // A volume without a permission counts as made anyway, so its pod need not wait for a full store.
+            guard presence == .unreported, !mayStartEmpty else { throw error }
+            store.warn("failed to report a volume as present", volume.name, error)
+        }
+        return record
+    }
+
+    private func look(at path: String) throws -> (LocalVolumeSighting, LocalVolumeRecord?) {
+        LocalVolumeCleaner.restrictParentDirectory(below: store.rootDirectory)
+        let exists: Bool = try store.folder.bringBack(volume.name)
+        let record: LocalVolumeRecord? = try store.folder.record(volume.name)
+        guard exists else { return (.nothing, record) }
+        if try store.usage.isInUse(path, as: volume.name) { return (.data, record) }
+        let expectation: LocalVolumeSighting.Expectation =
+            presence == .unreported && record?.identity == nil
+            ? .anyDirectory : .directory(identity: record?.identity, isReportedLost: presence.cause != nil)
+        return (try LocalVolumeSighting(at: path, expecting: expectation, now: Clock.coarseSeconds()), record)
+    }
+
+    /// Notes an existing directory as the volume's own.
+    private func adopt(
+        _ path: String, _ noted: LocalVolumeRecord, stored: LocalVolumeRecord?, for uid: String, group: gid_t?
+    ) throws -> LocalVolumeRecord {
+        var record: LocalVolumeRecord = noted
+        if record.identity == nil {
+            // A pod that has run on the volume with its group has shown that the modes suit it.
+            let hasRun: Bool = store.usage.volumes(of: uid).contains(volume.name)
+            record.settledGroup = (hasRun ? group : nil) ?? Files.status(path)?.group
+        }
+        record.identity = try LocalVolumeSighting.identity(of: path).text
+        if record != stored { store.save(record, of: volume.name) }
+        return record
+    }
+
+    /// A leader of an earlier release gives a new volume no permission. If it has provisioned the volume since this
+    /// process started, only this process can have made the directory, and it would have reported that.
+    private var isNewerThanWorker: Bool {
+        guard presence == .unreported, volume.name == "pvc-\(claim.uid)", let start = store.startRevision,
+            let provisioned = volume["spec", "claimRef", "resourceVersion"]?.string.flatMap({ UInt64($0) })
+        else { return false }
+        return provisioned > start
+    }
+
+    /// Mounts the block device of a volume, and formats it only if the claim has never had data on it.
+    func openDevice(_ device: LocalDevice, at path: String, isReadOnly: Bool) async throws {
+        let mayFormat: Bool = presence == .unreported || EmptyStart.isAllowed(volume, claim)
+        do { try await device.mount(at: path, isReadOnly: isReadOnly, mayFormat: mayFormat) } catch is BlankDevice {
+            throw await refusal(.missing)
+        }
+        try await report(nil)
+    }
+
+    /// Reports the loss, and returns the error for the pod's event.
+    func refusal(_ cause: VolumePresence.Cause) async -> VolumeError {
+        do { try await report(cause) } catch { store.warn("failed to report a volume as lost", volume.name, error) }
+        let loss: VolumeLoss = VolumeLoss(of: claim, volume, cause: cause)
+        return VolumeError("claim \(loss.claim): \(loss.evidence); \(loss.remedy)")
+    }
+
+    /// Without a `cause`, it reports that the data is present.
+    func report(_ cause: VolumePresence.Cause?) async throws {
+        if let patch = VolumePresence.patch(of: claim, cause: cause, now: Timestamp.nowSeconds()) {
+            _ = try await client.patch(
+                .persistentVolumeClaims, namespace: claim.namespace, name: claim.name, subresource: "status",
+                type: .merge, patch)
+        }
+        store.setReportedLost(cause != nil, volume.name)
+    }
+}
