@@ -76,6 +76,38 @@ import Testing
         #expect(try owner("orphan") == [])
     }
 
+    @Test func `a claim with a volume comes back before the controller that would make it empty`() {
+        var claim = owned(.persistentVolumeClaims, "data-db-0", by: "db", controls: true)
+        claim.tree["spec"] = ["volumeName": "pvc-1"]
+        var scratch = past(.persistentVolumeClaims, "p-scratch", ["spec": ["volumeName": "pvc-2"]])
+        scratch.tree["metadata", "ownerReferences"] = [["kind": "Pod", "name": "p", "uid": "u", "controller": true]]
+        let early = owned(.configMaps, "a", by: "db", controls: false)
+        let plan = UndeletePlan([early, past(.deployments, "db"), claim, scratch], present: [:])
+        #expect(plan.steps.map(\.past.tree.name) == ["data-db-0", "db", "a"])
+        #expect(plan.steps[0].object([:], present: [])["spec", "volumeName"] == "pvc-1")
+        #expect(plan.steps[0].object(["uid-db": "new"], present: []).controllerReference?["uid"] == "new")
+    }
+
+    @Test func `a claim gets its volume again unless a provisioner deletes it or another claim has it`() {
+        let claim = past(.persistentVolumeClaims, "data").tree
+        func volume(_ policy: JSON, by provisioner: String, for name: JSON = "data", uid: JSON? = "old") -> JSON {
+            var volume: JSON = ["metadata": ["annotations": ["pv.kubernetes.io/provisioned-by": .string(provisioner)]]]
+            volume["spec"] = ["persistentVolumeReclaimPolicy": policy, "claimRef": ["namespace": "shop", "name": name]]
+            volume["spec", "claimRef", "uid"] = uid
+            return volume
+        }
+        func way(_ past: JSON?, _ present: JSON?) -> VolumeReturn {
+            VolumeReturn(claim: claim, past: past, present: present)
+        }
+        let own = LocalStorage.provisioner
+        #expect(way(nil, volume("Retain", by: "csi")) == .reserve(volume("Retain", by: "csi", uid: .none)))
+        #expect(way(nil, volume("Delete", by: own)) == .reserve(volume("Delete", by: own, uid: .none)))
+        #expect(way(volume("Delete", by: own), .none) == .create(volume("Delete", by: own, uid: .none)))
+        #expect(way(volume("Delete", by: "csi"), .none) == .gone && way(nil, volume("Delete", by: "csi")) == .gone)
+        #expect(way(nil, volume("Retain", by: own, for: "other")) == .taken(by: "shop/other"))
+        #expect(way(nil, volume("Retain", by: own, uid: .none)) == .free)
+    }
+
     @Test func `owners in a circle come back too`() {
         let plan = UndeletePlan(
             [

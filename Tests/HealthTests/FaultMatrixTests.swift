@@ -62,6 +62,7 @@ struct FaultMatrixTests {
         .vital("stalledNodes", ["w2": "its worker takes up no pod"], "node-starts-no-pods w2"),
         .vital("lowRanges", .string(Reserve.nodePorts.rawValue), "cluster-reserve-low cluster"),
         .vital("waitingPod", "default/web gets no node", "pods-wait cluster"),
+        .vital("lostVolumes", [["claim": "shop/data", "cause": "DataMissing"]], "volume-lost shop/data"),
         .vital("missedNodes", ["w2"], "node-down w2"),
         .vital("lowReserves", .string(Reserve.inodes.rawValue), "master-reserve-low m2"),
         Fault("API port blocked", "master-api-blocked m2") { $0.statuses["m2"] = nil },

@@ -2,6 +2,7 @@
 import API
 import Fencing
 import KVCore
+import LocalVolumes
 import Objects
 import Operations
 import Recovery
@@ -36,6 +37,15 @@ import Testing
         let times = [5, 8].map { RevisionTime(revision: Revision($0), unixMilliseconds: Self.now + $0) }
         #expect(Generation.bump(from: Revision(9), restoring: Revision(7), times: times) + 9 == (Self.now + 5) * 1000)
         #expect(Generation.bump(from: Revision(9), restoring: Revision(9), times: []) == 1_000_000_000)
+    }
+
+    @Test func `a volume that was still empty in the backup counts as made`() throws {
+        let annotations: JSON = [EmptyStart.annotation: "uid", LocalStorage.node: "w1"]
+        var restored = objects([(.persistentVolumes, ["metadata": ["name": "pvc-uid", "annotations": annotations]])])
+        try restored.withdrawEmptyStarts()
+        let key = StoreKey.object(.persistentVolumes, namespace: nil, name: "pvc-uid")
+        let text = String(decoding: try #require(restored.records.get(key)).value, as: UTF8.self)
+        #expect(!text.contains(EmptyStart.annotation) && text.contains(LocalStorage.node))
     }
 
     @Test func `only fencing nodes become unreported and lose their Leases`() throws {

@@ -1,6 +1,7 @@
 // Volumes behind claims, and the directories of volumes that no claim uses any more.
 import API
 import Glibc
+import LocalVolumes
 import Logging
 import NodeHost
 import PodStorage
@@ -30,7 +31,10 @@ struct KubeletClaimTests {
             [
                 "metadata": [
                     "name": "pvc-1",
-                    "annotations": ["pv.kubernetes.io/provisioned-by": .string(LocalStorage.provisioner)]
+                    "annotations": [
+                        "pv.kubernetes.io/provisioned-by": .string(LocalStorage.provisioner),
+                        EmptyStart.annotation: "uid-c"
+                    ]
                 ],
                 "spec": ["claimRef": ["uid": .string(owner)], "local": ["path": "/elsewhere"]]
             ])

@@ -1,6 +1,7 @@
 // Local volumes on block devices, with the machine's own programs and a loop device of each test's own.
 import API
 import Glibc
+import LocalVolumes
 import NodeHost
 import NodeSetup
 import PodStorage
@@ -85,6 +86,22 @@ struct LocalDeviceTests {
             try bench.endPods()
             let later = try await bench.prepare("d")
             #expect(try Files.text(later.path + "/file") == "kept")
+        }
+    }
+
+    @Test func `a device that has lost its file system is formatted only after the loss is accepted`() async throws {
+        try await DeviceBench.with { bench in
+            _ = try await bench.prepare("a")
+            try bench.endPods()
+            try Subprocess.run(["dd", "if=/dev/zero", "of=\(bench.device)", "bs=1M", "count=80", "conv=fsync"])
+            #expect(try await bench.refusal().contains("tern volume accept-loss default/c"))
+            let claim = try #require(bench.client.object(.persistentVolumeClaims, "default", "c"))
+            var volume = try #require(bench.client.object(.persistentVolumes, "", "pv"))
+            volume["metadata", "annotations", EmptyStart.annotation] = EmptyStart.permission(for: claim).map {
+                .string($0)
+            }
+            bench.client.put(.persistentVolumes, volume)
+            try Files.write("new", to: try await bench.prepare("a").path + "/file")
         }
     }
 

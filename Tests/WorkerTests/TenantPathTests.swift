@@ -4,6 +4,7 @@ import API
 import CRI
 import Glibc
 import Kubelet
+import LocalVolumes
 import Logging
 import NodeHost
 import PodStorage
@@ -181,7 +182,9 @@ struct ClaimedDirectoryTests {
             ])
         var metadata: JSON = ["name": "pvc-1"]
         if path == nil {
-            metadata["annotations"] = ["pv.kubernetes.io/provisioned-by": .string(LocalStorage.provisioner)]
+            metadata["annotations"] = [
+                "pv.kubernetes.io/provisioned-by": .string(LocalStorage.provisioner), EmptyStart.annotation: "uid-c"
+            ]
         }
         client.put(
             .persistentVolumes,

@@ -4,6 +4,7 @@ import APIServer
 import Access
 import Controllers
 import Foundation
+import LocalVolumes
 import Testing
 
 private func claim(_ name: String, _ size: String = "1Gi", storageClass: String? = nil, selector: JSON? = nil) -> JSON {
@@ -145,6 +146,39 @@ struct ClaimTests {
             try await cluster.until("volume gone") {
                 try await client.list(.persistentVolumes, namespace: nil, ListOptions()).items.isEmpty
             }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a new volume may start empty until its worker reports, and is lost with its Node`(reports: Bool) async throws
+    {
+        try await withCluster { cluster in
+            let client = cluster.client
+            for node in ["w1", "w2"] where reports {
+                _ = try await client.patch(
+                    .nodes, namespace: nil, name: node, subresource: "status", type: .merge,
+                    ["status": ["declaredFeatures": [.string(VolumePresence.workerFeature)]]])
+            }
+            try await Bootstrap(client: client).ensureDefaultStorageClass()
+            _ = try await cluster.make(.persistentVolumeClaims, claim("data"))
+            _ = try await cluster.make(.pods, user("p", of: "data"))
+            let found = try await bound(cluster, "data")
+            let volume = { try await client.get(.persistentVolumes, namespace: nil, name: "pvc-\(found.uid)") }
+            #expect(EmptyStart.isAllowed(try await volume(), found) == reports)
+            _ = try await client.patch(
+                .persistentVolumeClaims, namespace: "default", name: "data", subresource: "status", type: .merge,
+                try #require(VolumePresence.patch(of: found, cause: nil, now: 1000)))
+            try await cluster.until("permission withdrawn") {
+                try await volume().annotations[EmptyStart.annotation] == nil
+            }
+            let node = try #require(try await volume().annotations[LocalStorage.node])
+            try await client.delete(.nodes, namespace: nil, name: node, DeleteOptions())
+            try await cluster.until("loss reported") {
+                VolumePresence(of: try await bound(cluster, "data")).cause == .nodeGone
+            }
+            _ = try await client.create(
+                .nodes, namespace: nil, ["apiVersion": "v1", "kind": "Node", "metadata": ["name": .string(node)]])
+            try await cluster.until("loss ended") { VolumePresence(of: try await bound(cluster, "data")).cause == nil }
         }
     }
 

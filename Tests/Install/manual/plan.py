@@ -235,6 +235,30 @@ def safe_mode() -> list[Step]:
     ]
 
 
+def deleted_volume() -> list[Step]:
+    page, shop = Page("storage.md"), "kubectl -n shop"
+    manifest = """kind: PersistentVolumeClaim
+apiVersion: v1
+metadata: {name: data}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+---
+kind: Pod
+apiVersion: v1
+metadata: {name: user}
+spec:
+  containers: [{name: c, image: example.com/hello:1, volumeMounts: [{name: v, mountPath: /v}]}]
+  volumes: [{name: v, persistentVolumeClaim: {claimName: data}}]"""
+    return [
+        Own(f"echo '{manifest}' | {shop} create -f -"),
+        Holds(f"{shop} wait pod/user --for=condition=Ready --timeout=1s"),
+        Own(f"sleep 1; date +%s >then; sleep 2; {shop} delete pod/user pvc/data --now"),
+        page("tern undelete pvc/data", own={"3h": "$(($(date +%s) - $(cat then)))s"}, says="with its data"),
+        Holds(f"{shop} get pvc data | grep Bound"),
+        Own(f"{shop} delete pvc/data"),
+        page("tern volume erase", answers=True, says="erased pvc-"),
+    ]
+
+
 def backup() -> list[Step]:
     page = Page("backup.md")
     file, shop = {"/var/backups/tern/FILE": NEWEST}, "kubectl -n shop"
@@ -257,6 +281,7 @@ def backup() -> list[Step]:
         Own("sleep 1; date +%s >then; sleep 2; kubectl delete namespace shop"),
         page("tern undelete namespace/shop --ago 5m --dry-run", 2, own={"5m": "$(($(date +%s) - $(cat then)))s"}),
         Holds(f"{shop} get deployment/web"),
+        *deleted_volume(),
         page("tern restore /var/backups/tern/FILE --rehearse", own=file),
         # Two masters are lost.
         page("systemctl stop tern-master", on=MASTERS),

@@ -36,6 +36,7 @@ spec:
             echo 'host all all all trust' >> /data/new/pg_hba.conf
             mv /data/new /data/db
           fi
+          chmod 00700 /data/db    # fsGroup widens the mode for each new pod, and PostgreSQL refuses that
           exec postgres -D /data/db -c 'listen_addresses=*' -k /tmp
         ports: [{containerPort: 5432}]
         readinessProbe: {exec: {command: [psql, -h, /tmp, -U, postgres, -c, select 1]}, periodSeconds: 1}
