@@ -44,10 +44,10 @@ struct HostPortTests {
     }
 
     @Test func `a UDP connection to a host port is stale when the port leads to another pod`() throws {
-        func flow(_ destination: String, _ server: String) throws -> UDPFlow {
-            UDPFlow(
-                destination: try #require(IPAddress(destination)), destinationPort: 53,
-                server: try #require(IPAddress(server)), serverPort: 8080)
+        func flow(_ destination: String, _ server: String) throws -> TrackedFlow {
+            TrackedFlow(
+                transport: 17, destination: try #require(IPAddress(destination)), destinationPort: 53,
+                server: try #require(IPAddress(server)), serverPort: 8080, isAnswered: true)
         }
         var stale = StaleFlows()
         stale.add(try #require(Self.rule(53, transport: "udp", to: "10.244.1.3")))

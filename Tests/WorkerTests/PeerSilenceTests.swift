@@ -89,6 +89,15 @@ struct PeerSilenceTests {
         #expect(zip(avoided, avoided.dropFirst()).allSatisfy { $1 - $0 <= 300 })
     }
 
+    @Test func `a machine counts as returned from its first answer until it is silent again`() throws {
+        for (length, returned) in [(Int64(9000), []), (15_000, ["w2"]), (25_000, [])] {
+            let isDown = { (time: Int64) in (5000..<10_000).contains(time) || time >= 20_000 }
+            var link = Link(pings: { time, _ in isDown(time) ? nil : 1 }, leaderFrom: .max)
+            _ = try link.play(for: length)
+            #expect(link.silence.silent == ["w2"] && link.silence.returned == Set(returned))
+        }
+    }
+
     @Test func `a worker that was cut off itself still reports the next loss`() throws {
         let peers = try [2, 3].map {
             WatchedPeer(name: "w\($0)", addresses: [try #require(IPAddress("192.0.2.\($0)"))], kubeletPort: 10250)
@@ -121,7 +130,7 @@ struct PeerSilenceTests {
         let port = try #require(state.service("default/web")?.ports.first?.key)
         _ = state.takeChanges()
         for (silent, used) in [(["w2"], ["w3"]), (["w2", "w3"], ["w2", "w3"]), ([], ["w2", "w3"])] {
-            state.avoid(Set(silent))
+            state.avoid(NodeSuspicion(avoided: Set(silent)))
             #expect(state.takeChanges() == ["default/web"])
             #expect(state.endpoints("default/web", port).filter(\.isReady).map(\.node) == used)
             #expect(state.neededSilentNodes == Set(silent).intersection(used))

@@ -6,6 +6,7 @@ import Logging
 import Network
 import NodeSetup
 import NodeTrials
+import Proxy
 import Synchronization
 import System
 
@@ -43,7 +44,7 @@ package struct MachineWatch: Sendable {
         let (silences, sink) = AsyncStream.makeStream(of: [String: Int64].self, bufferingPolicy: .bufferingNewest(1))
         async let reporter: Void = keepReporting(silences)
         try await Repeater.run {
-            State(silence: PeerSilence(silent: proxy.orders.silentNodes(at: Int64(monotonicMilliseconds()))))
+            State(silence: PeerSilence(silent: proxy.orders.suspicion(at: Int64(monotonicMilliseconds())).avoided))
         } step: { state in
             let pause: Duration = round(&state)
             if !state.silence.reported.isEmpty || state.silence.awaitsLeader { sink.yield(state.silence.reported) }
@@ -75,19 +76,19 @@ package struct MachineWatch: Sendable {
                 state.lastError = error
             }
         }
-        tell(state.silence.silent, before: before)
+        tell(state.silence.silent, returned: state.silence.returned, before: before)
         state.lastPause = round.pauseMilliseconds
         return .milliseconds(round.pauseMilliseconds)
     }
 
-    private func tell(_ silent: Set<String>, before: Set<String>) {
+    private func tell(_ silent: Set<String>, returned: Set<String>, before: Set<String>) {
         for name in silent.subtracting(before).sorted() {
             logger.notice("the machine of node \(name) does not answer, so Services avoid its pods")
         }
         for name in before.subtracting(silent).sorted() { logger.notice("Services use the pods of node \(name) again") }
         // Whole seconds keep the file from changing in each round.
         let until: Int64 = silent.isEmpty ? 0 : Int64(monotonicMilliseconds()) / 1000 * 1000 + Self.orderMilliseconds
-        proxy.order { $0.silence = NodeProxyOrders.Silence(nodes: silent, until: until) }
+        proxy.order { $0.silence = NodeProxyOrders.Silence(nodes: silent, returned: returned, until: until) }
     }
 
     /// A report does not wait for the one before it, which may be on its way to the dead machine.

@@ -246,7 +246,7 @@ package final class ProxyNode: Sendable {
 
     private func carryOut(_ orders: NodeProxyOrders, _ services: ServiceAgent) -> NodeProxyReport {
         services.setTrialService(configuration.trialService, to: orders.trialPod)
-        services.avoid(orders.silentNodes(at: Int64(monotonicMilliseconds())))
+        services.avoid(orders.suspicion(at: Int64(monotonicMilliseconds())))
         var report = NodeProxyReport()
         report.stage = services.hasSynced ? .serving : isInformed.load(ordering: .relaxed) ? .informed : .starting
         (report.hasTrialService, report.masterChanges) = (services.hasTrialService, services.masterChanges)

@@ -90,6 +90,11 @@ package struct PeerSilence: Sendable {
         Set(tracks.filter { age($0.value) >= Self.silentAfter || $0.value.comeback != nil }.keys)
     }
 
+    /// Those of `silent` that answer again. Their pods are better than those of the others.
+    package var returned: Set<String> {
+        Set(tracks.filter { age($0.value) < Self.silentAfter && $0.value.comeback != nil }.keys)
+    }
+
     /// Whether the caller should send a report although it may be empty, to learn whether there is a leader.
     package var awaitsLeader: Bool {
         tracks.values.contains { if case .awaitsLeader = $0.comeback { true } else { false } }

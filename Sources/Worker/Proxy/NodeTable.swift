@@ -13,6 +13,8 @@ package struct LocalService: Hashable, Sendable {
     package var listeningPort: UInt16
     /// Where connections go instead. The node answers a protocol that has none.
     package var endpoints: [TransportProtocol: [ServiceTarget]] = [:]
+    /// The endpoints that serve but get no new connections, because this node suspects their machines.
+    package var avoidedEndpoints: [TransportProtocol: [ServiceTarget]] = [:]
     /// Whether only pods are led to `endpoints`. No policy judges the node's own processes, and the agents of network
     /// plugins among them learn of a dead master only if the balancer closes their connections to it.
     package var leadsOnlyPods: Bool = false

@@ -41,8 +41,8 @@ package struct PublishedEndpoints: Sendable {
         if let new, follows(new.service) { states[new.family, default: ServiceState()].set(new) }
     }
 
-    package mutating func avoid(_ nodes: Set<String>) {
-        for family in [IPFamily.v4, .v6] { states[family, default: ServiceState()].avoid(nodes) }
+    package mutating func avoid(_ suspicion: NodeSuspicion) {
+        for family in [IPFamily.v4, .v6] { states[family, default: ServiceState()].avoid(suspicion) }
     }
 
     /// Gives each Service its endpoints. `failed` are masters that this node cannot use, whatever the list says.
@@ -52,19 +52,28 @@ package struct PublishedEndpoints: Sendable {
             var led = service
             led.leadsOnlyPods = states[service.address.family]?.service(Self.apiKey)?.clusterAddress == service.address
             for transport in service.transports {
-                let usable = targets(service, transport).filter { !failed.contains($0) && !own.contains($0.address) }
+                let (chosen, avoided) = targets(service, transport)
+                let usable = chosen.filter { !failed.contains($0) && !own.contains($0.address) }
+                if !avoided.isEmpty { led.avoidedEndpoints[transport] = avoided }
                 if !usable.isEmpty { led.endpoints[transport] = Array(usable.prefix(Self.endpointsMax)) }
             }
             return led
         }
     }
 
-    private func targets(_ local: LocalService, _ transport: TransportProtocol) -> [ServiceTarget] {
+    private func targets(
+        _ local: LocalService, _ transport: TransportProtocol
+    ) -> (chosen: [ServiceTarget], avoided: [ServiceTarget]) {
         guard let state = states[local.address.family],
             let service = keys.compactMap(state.service).first(where: { $0.clusterAddress == local.address }),
             let port = service.ports.first(where: { $0.port == local.port && $0.key.transport == transport })
-        else { return [] }
-        let choice = EndpointChoice(state.endpoints(service.key, port.key), node: node, zone: "")
-        return (service.isInternalPolicyLocal ? choice.local : choice.cluster).map(\.target)
+        else { return ([], []) }
+        func choose(from endpoints: [ProxyEndpoint]) -> [ServiceTarget] {
+            let choice = EndpointChoice(endpoints, node: node, zone: "")
+            return (service.isInternalPolicyLocal ? choice.local : choice.cluster).map(\.target)
+        }
+        let chosen = choose(from: state.endpoints(service.key, port.key))
+        let avoided = Set(choose(from: state.publishedEndpoints(service.key, port.key))).subtracting(chosen)
+        return (chosen, avoided.sorted())
     }
 }

@@ -97,12 +97,22 @@ package struct ServiceRules: Hashable, Sendable {
         guard settings.reserved.allows(service.clusterAddress, 0) else { return }
         for port in service.ports {
             let endpoints = state.endpoints(service.key, port.key)
-            add(service, port, EndpointChoice(endpoints, node: settings.node, zone: state.zone), settings)
+            let choice = EndpointChoice(endpoints, node: settings.node, zone: state.zone)
+            var avoided: [ServiceTarget]?
+            if service.affinitySeconds > 0, state.wasAvoided(service.key) {
+                let published = state.publishedEndpoints(service.key, port.key)
+                let used = Set(choice.cluster.map(\.target))
+                avoided = EndpointChoice(published, node: settings.node, zone: state.zone).cluster.map(\.target)
+                    .filter { !used.contains($0) }
+            }
+            add(service, port, choice, avoided: avoided, settings)
         }
     }
 
+    /// `avoided` is explained at `addChain`.
     private mutating func add(
-        _ service: ProxyService, _ port: ServicePort, _ choice: EndpointChoice, _ settings: ProxySettings
+        _ service: ProxyService, _ port: ServicePort, _ choice: EndpointChoice, avoided: [ServiceTarget]?,
+        _ settings: ProxySettings
     ) {
         let name = "\(service.namespace)/\(service.name)/\(port.key.transport.rawValue)/\(port.key.name)"
         let transport = port.key.transport
@@ -118,10 +128,10 @@ package struct ServiceRules: Hashable, Sendable {
         let hasAffinity = service.affinitySeconds > 0
         let needsChain = hasExternalAccess && (hasAffinity || service.isExternalPolicyLocal)
         if needsChain || (hasAffinity && !service.isInternalPolicyLocal) {
-            addChain(cluster, name, choice.cluster, service, transport)
+            addChain(cluster, name, choice.cluster, avoided: avoided, service, transport)
         }
         if (needsChain && service.isExternalPolicyLocal) || (hasAffinity && service.isInternalPolicyLocal) {
-            addChain(local, name, choice.local, service, transport)
+            addChain(local, name, choice.local, avoided: nil, service, transport)
         }
         // `hairpins` lists this node's endpoints, whose connections to themselves must be masqueraded.
         for endpoint in choice.cluster + choice.local where endpoint.isLocal {
@@ -244,30 +254,42 @@ package struct ServiceRules: Hashable, Sendable {
     }
 
     /// Adds a chain that forwards each new connection to a random endpoint or, with session affinity, to the endpoint
-    /// that the client used before.
+    /// that the client used before. `name` identifies the Service port.
+    ///
+    /// The clients of an `avoided` endpoint stay in its set, and are meanwhile the guests of another endpoint. So they
+    /// return to their endpoint with its machine, and stay with the other one if theirs is removed. With nil, no endpoint
+    /// was ever avoided, and the sets for guests are not needed.
     private mutating func addChain(
-        _ chain: String, _ name: String, _ endpoints: [ProxyEndpoint], _ service: ProxyService,
-        _ transport: TransportProtocol
+        _ chain: String, _ name: String, _ endpoints: [ProxyEndpoint], avoided: [ServiceTarget]?,
+        _ service: ProxyService, _ transport: TransportProtocol
     ) {
-        // `name` identifies the Service port, and is part of the names of the affinity sets and endpoint chains.
-        guard !endpoints.isEmpty else { return }
-        guard service.affinitySeconds > 0 else {
-            chains[chain] = [.spread(transport, endpoints.map(\.target))]
+        let (targets, seconds) = (endpoints.map(\.target), service.affinitySeconds)
+        guard !targets.isEmpty else { return }
+        guard seconds > 0 else {
+            chains[chain] = [.spread(transport, targets)]
             return
         }
-        var (affinityRules, endpointChains): ([ServiceRule], [String]) = ([], [])
-        for target in endpoints.map(\.target) {
+        func named(_ kind: String, _ target: ServiceTarget) -> String {
             // Replace the colons of IPv6 addresses, which nftables does not allow in names.
-            let address = String(target.address.description.map { $0 == ":" ? "." : $0 })
-            let suffix = "\(name)/\(address)/\(target.port)"
-            let (set, endpointChain) = ("clients/\(suffix)", "endpoint/\(suffix)")
-            affinitySets.insert(set)
-            chains[endpointChain] = [
-                .remember(set: set, seconds: service.affinitySeconds), .spread(transport, [target])
-            ]
-            affinityRules.append(.matchAffinity(set: set, chain: endpointChain))
-            endpointChains.append(endpointChain)
+            "\(kind)/\(name)/\(String(target.address.description.map { $0 == ":" ? "." : $0 }))/\(target.port)"
         }
-        chains[chain] = affinityRules + [.choose(endpointChains)]
+        func matches(_ set: String, _ chain: String, of targets: [ServiceTarget]) -> [ServiceRule] {
+            targets.map { .matchAffinity(set: named(set, $0), chain: named(chain, $0)) }
+        }
+        func addRemembering(_ chain: String, _ set: String, _ target: ServiceTarget, then rule: ServiceRule) {
+            affinitySets.insert(named(set, target))
+            chains[named(chain, target)] = [.remember(set: named(set, target), seconds: seconds), rule]
+        }
+        for target in targets { addRemembering("endpoint", "clients", target, then: .spread(transport, [target])) }
+        var rules = matches("clients", "endpoint", of: targets)
+        if let avoided {
+            let detour = "detour/\(name)"
+            for target in targets { addRemembering("stand-in", "guests", target, then: .spread(transport, [target])) }
+            for target in avoided { addRemembering("endpoint", "clients", target, then: .follow(detour, .anywhere)) }
+            chains[detour] =
+                matches("guests", "stand-in", of: targets) + [.choose(targets.map { named("stand-in", $0) })]
+            rules += matches("clients", "endpoint", of: avoided) + matches("guests", "endpoint", of: targets)
+        }
+        chains[chain] = rules + [.choose(targets.map { named("endpoint", $0) })]
     }
 }

@@ -17,7 +17,9 @@ package struct ServiceState: Sendable {
     /// rule for their range treats it like them.
     package private(set) var spareNodePort: UInt16?
     private var changed: Set<String> = []
-    private var silentNodes: Set<String> = []
+    private var suspicion: NodeSuspicion = NodeSuspicion()
+    /// The Services that have had an endpoint on an avoided node.
+    private var onceAvoidedKeys: Set<String> = []
     /// The node's zone; topology hints are compared with it.
     package private(set) var zone = ""
 
@@ -51,11 +53,15 @@ package struct ServiceState: Sendable {
         guard slices[slice.service]?[slice.name] != slice else { return }
         slices[slice.service, default: [:]][slice.name] = slice
         changed.insert(slice.service)
+        if slice.hasEndpoint(on: suspicion.avoided) { onceAvoidedKeys.insert(slice.service) }
     }
 
     package mutating func remove(_ slice: ProxySlice) {
         guard slices[slice.service]?.removeValue(forKey: slice.name) != nil else { return }
-        if slices[slice.service]?.isEmpty == true { slices[slice.service] = nil }
+        if slices[slice.service]?.isEmpty == true {
+            slices[slice.service] = nil
+            onceAvoidedKeys.remove(slice.service)
+        }
         changed.insert(slice.service)
     }
 
@@ -65,24 +71,26 @@ package struct ServiceState: Sendable {
         changed.formUnion(services.keys)
     }
 
-    /// Names the nodes whose machines do not answer.
-    package mutating func avoid(_ nodes: Set<String>) {
-        let differing: Set<String> = silentNodes.symmetricDifference(nodes)
-        silentNodes = nodes
-        for (service, byName) in slices {
-            let all = byName.values.lazy.flatMap { $0.endpoints.values.joined() }
-            if all.contains(where: { differing.contains($0.node) }) { changed.insert(service) }
+    package mutating func avoid(_ new: NodeSuspicion) {
+        let differing = suspicion.avoided.union(new.avoided).filter { suspicion.rank(of: $0) != new.rank(of: $0) }
+        suspicion = new
+        for (service, byName) in slices where byName.values.contains(where: { $0.hasEndpoint(on: differing) }) {
+            changed.insert(service)
+            onceAvoidedKeys.insert(service)
         }
     }
 
-    /// The silent nodes that Services still use, because they have no other ready endpoints.
+    /// The avoided nodes that Services still use, because they have no better ready endpoints.
     package var neededSilentNodes: Set<String> {
         var needed: Set<String> = []
-        for (key, service) in silentNodes.isEmpty ? [:] : services {
+        for (key, service) in suspicion.avoided.isEmpty ? [:] : services {
             for port in service.ports { needed.formUnion(endpoints(key, port.key).filter(\.isReady).map(\.node)) }
         }
-        return needed.intersection(silentNodes)
+        return needed.intersection(suspicion.avoided)
     }
+
+    /// Whether an endpoint of the Service is or was on an avoided node.
+    func wasAvoided(_ key: String) -> Bool { onceAvoidedKeys.contains(key) }
 
     /// The services that changed since the last call.
     package mutating func takeChanges() -> Set<String> {
@@ -95,14 +103,24 @@ package struct ServiceState: Sendable {
 
     package func service(_ key: String) -> ProxyService? { services[key] }
 
-    /// Returns the endpoints of a Service port from all its slices, sorted and without duplicates. Those on silent nodes
-    /// are left out, unless no ready one would remain.
+    /// The endpoints of a Service port for new connections: those on avoided nodes are left out while better ones exist.
     package func endpoints(_ service: String, _ port: PortKey) -> [ProxyEndpoint] {
-        let all = (slices[service] ?? [:]).sorted { $0.key < $1.key }.flatMap { $0.value.endpoints[port] ?? [] }
-        let answering = silentNodes.isEmpty ? all : all.filter { !silentNodes.contains($0.node) }
-        let usable = answering.contains(where: \.isReady) ? answering : all
+        Self.distinct(suspicion.preferred(among: listedEndpoints(service, port)))
+    }
+
+    /// All endpoints of a Service port, whatever this node suspects.
+    func publishedEndpoints(_ service: String, _ port: PortKey) -> [ProxyEndpoint] {
+        Self.distinct(listedEndpoints(service, port))
+    }
+
+    private func listedEndpoints(_ service: String, _ port: PortKey) -> [ProxyEndpoint] {
+        (slices[service] ?? [:]).sorted { $0.key < $1.key }.flatMap { $0.value.endpoints[port] ?? [] }
+    }
+
+    /// Sorts the endpoints, and keeps the first for each target.
+    private static func distinct(_ endpoints: [ProxyEndpoint]) -> [ProxyEndpoint] {
         var seen: Set<ServiceTarget> = []
-        return usable.sorted { $0.target < $1.target }.filter { seen.insert($0.target).inserted }
+        return endpoints.sorted { $0.target < $1.target }.filter { seen.insert($0.target).inserted }
     }
 
     /// The Services that have a `healthCheckNodePort`, each with its number of ready endpoints on this node.
@@ -140,6 +158,12 @@ package struct ServiceState: Sendable {
         guard service.isExternalPolicyLocal else { return .served }
         let local = service.ports.flatMap { EndpointChoice(endpoints(service.key, $0.key), node: "", zone: zone).local }
         return local.isEmpty ? .unserved : local.contains(where: \.isReady) ? .served : .draining
+    }
+}
+
+extension ProxySlice {
+    fileprivate func hasEndpoint(on nodes: Set<String>) -> Bool {
+        !nodes.isEmpty && endpoints.values.joined().contains { nodes.contains($0.node) }
     }
 }
 

@@ -1,14 +1,29 @@
-// Finds the UDP conntrack entries that point to endpoints that no longer serve, by kube-proxy's rule. As with TCP, a
-// change of traffic policy leaves existing flows alone. No I/O.
+// Finds the conntrack entries that lead to the wrong endpoint. An answered UDP flow is stale when its endpoint no longer
+// serves, by kube-proxy's rule. An unanswered entry of any protocol is stale when new connections no longer go there,
+// because it would capture the next connection from the same source port. An answered TCP or SCTP connection is never
+// stale, and a change of traffic policy leaves all flows alone. No I/O.
 import API
 import Network
 
 package struct StaleFlows: Sendable {
-    /// The serving endpoints behind each address and port of a UDP service.
-    private var frontends: [ServiceTarget: Set<ServiceTarget>] = [:]
-    /// The serving endpoints behind each node port, at any address of the node.
-    private var nodePorts: [UInt16: Set<ServiceTarget>] = [:]
+    private struct Frontend: Hashable {
+        /// nil for a node port, which is open at every address of the node.
+        var address: IPAddress?
+        var transport: UInt8
+        var port: UInt16
+    }
+
+    private struct Endpoints {
+        /// Those that may keep their answered flows; nil if all may.
+        var serving: Set<ServiceTarget>?
+        /// Those that serve, and are not avoided.
+        var preferred: Set<ServiceTarget>
+    }
+
+    private var frontends: [Frontend: Endpoints] = [:]
     private var nodeAddresses: Set<IPAddress> = []
+    /// Whether an answered flow can be stale. Otherwise the kernel need not list those.
+    package private(set) var includesAnswered: Bool = false
 
     package init() {}
 
@@ -19,43 +34,61 @@ package struct StaleFlows: Sendable {
         return copy
     }
 
-    package var isEmpty: Bool { frontends.isEmpty && nodePorts.isEmpty }
+    package var isEmpty: Bool { frontends.isEmpty }
 
-    /// Adds a Service's UDP ports. Ports without a serving endpoint are skipped, because their flows have no better
-    /// destination.
+    /// Adds a Service's ports. A UDP port without a serving endpoint keeps its answered flows, because they have no
+    /// better destination.
     package mutating func add(_ service: ProxyService, _ state: ServiceState) {
-        for port in service.ports where port.key.transport == .udp {
-            let serving = Set(state.endpoints(service.key, port.key).filter(\.isServing).map(\.target))
-            guard !serving.isEmpty else { continue }
+        for port in service.ports {
+            let serving = Set(state.publishedEndpoints(service.key, port.key).filter(\.isServing).map(\.target))
+            let preferred = Set(state.endpoints(service.key, port.key).filter(\.isServing).map(\.target))
             for address in [service.clusterAddress] + service.externalAddresses + service.loadBalancerAddresses {
-                frontends[ServiceTarget(address: address, port: port.port)] = serving
+                add(address, port.key.transport, port.port, serving: serving, preferred: preferred)
             }
-            if port.nodePort != 0 { nodePorts[port.nodePort] = serving }
+            if port.nodePort != 0 {
+                add(nil, port.key.transport, port.nodePort, serving: serving, preferred: preferred)
+            }
         }
     }
 
     package mutating func add(_ service: LocalService) {
-        guard service.transports.contains(.udp) else { return }
-        frontends[ServiceTarget(address: service.address, port: service.port)] = Set(service.targets(.udp))
+        for transport in service.transports {
+            var preferred = Set(service.targets(transport))
+            // The node's own processes and the firewall's probe connect to the node's port, whatever pods do.
+            if transport != .udp {
+                preferred.insert(ServiceTarget(address: service.address, port: service.listeningPort))
+            }
+            let serving = preferred.union(service.avoidedEndpoints[transport] ?? [])
+            add(service.address, transport, service.port, serving: serving, preferred: preferred)
+        }
     }
 
     /// Adds a pod's host port. Without a host address it matches at every address of the node, like a node port.
     package mutating func add(_ port: HostPortRule) {
-        guard port.transport == .udp else { return }
         let target = ServiceTarget(address: port.podAddress, port: port.podPort)
-        if let address = port.hostAddress {
-            frontends[ServiceTarget(address: address, port: port.hostPort)] = [target]
-        } else {
-            nodePorts[port.hostPort] = [target]
-        }
+        add(port.hostAddress, port.transport, port.hostPort, serving: [target], preferred: [target])
     }
 
-    /// Whether the flow goes to a known address and port, but was forwarded to an endpoint (`flow.server`) that does
-    /// not serve it.
-    package func isStale(_ flow: UDPFlow) -> Bool {
-        let frontend = ServiceTarget(address: flow.destination, port: flow.destinationPort)
-        let nodePortEndpoints = nodeAddresses.contains(flow.destination) ? nodePorts[flow.destinationPort] : nil
-        guard let serving = frontends[frontend] ?? nodePortEndpoints else { return false }
-        return !serving.contains(ServiceTarget(address: flow.server, port: flow.serverPort))
+    private mutating func add(
+        _ address: IPAddress?, _ transport: TransportProtocol, _ port: UInt16, serving: Set<ServiceTarget>,
+        preferred: Set<ServiceTarget>
+    ) {
+        let movesAnswered = transport == .udp && !serving.isEmpty
+        includesAnswered = includesAnswered || movesAnswered
+        frontends[Frontend(address: address, transport: transport.number, port: port)] = Endpoints(
+            serving: movesAnswered ? serving : nil, preferred: preferred)
+    }
+
+    /// Whether the flow goes to a known address and port, but was forwarded to an endpoint (`flow.server`) that should
+    /// not have it.
+    package func isStale(_ flow: TrackedFlow) -> Bool {
+        func endpoints(at address: IPAddress?) -> Endpoints? {
+            frontends[Frontend(address: address, transport: flow.transport, port: flow.destinationPort)]
+        }
+        let ofNodePort = nodeAddresses.contains(flow.destination) ? endpoints(at: nil) : nil
+        guard let known = endpoints(at: flow.destination) ?? ofNodePort,
+            let right = flow.isAnswered ? known.serving : known.preferred
+        else { return false }
+        return !right.contains(ServiceTarget(address: flow.server, port: flow.serverPort))
     }
 }

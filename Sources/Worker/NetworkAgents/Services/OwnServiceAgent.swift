@@ -44,8 +44,8 @@ package final class OwnServiceAgent: Sendable {
         wakeUpSignal.yield()
     }
 
-    func avoid(_ nodes: Set<String>) {
-        endpoints.withLock { $0.avoid(nodes) }
+    func avoid(_ suspicion: NodeSuspicion) {
+        endpoints.withLock { $0.avoid(suspicion) }
         wakeUpSignal.yield()
     }
 

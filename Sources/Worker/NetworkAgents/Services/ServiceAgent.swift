@@ -80,7 +80,7 @@ package final class ServiceAgent: Sendable {
         var trialPod: IPAddress?
         var spareNodePort: UInt16?
         var masterChanges: Int64 = 0
-        var silentNodes: Set<String> = []
+        var suspicion: NodeSuspicion = NodeSuspicion()
     }
 
     static let batchInterval: Duration = .milliseconds(20)
@@ -108,6 +108,7 @@ package final class ServiceAgent: Sendable {
     package let own: OwnServiceAgent
     private let board: TrialBoard
     private let progress = Mutex(Progress())
+    private let sweeps: Mutex<[IPFamily: FlowSweeps]> = Mutex([:])
 
     /// `places` describes the node `name` in each IP family of the cluster. `announcer` is nil if the node announces no
     /// load balancer addresses.
@@ -172,17 +173,17 @@ package final class ServiceAgent: Sendable {
         wakeUpSignal.yield()
     }
 
-    /// Keeps new connections away from the endpoints on these nodes, in each Service that has others.
-    package func avoid(_ nodes: Set<String>) {
-        guard progress.withLock({ exchange(&$0.silentNodes, with: nodes) }) != nodes else { return }
-        states.withLock { states in for place in places { states[place.family]?.avoid(nodes) } }
-        own.avoid(nodes)
+    /// Keeps new connections away from the endpoints on the suspected nodes, in each Service that has better ones.
+    package func avoid(_ suspicion: NodeSuspicion) {
+        guard progress.withLock({ exchange(&$0.suspicion, with: suspicion) }) != suspicion else { return }
+        states.withLock { states in for place in places { states[place.family]?.avoid(suspicion) } }
+        own.avoid(suspicion)
         wakeUpSignal.yield()
     }
 
     /// The avoided nodes that no Service needs.
     package var bypassedNodes: [String] {
-        let silent: Set<String> = progress.withLock { $0.silentNodes }
+        let silent: Set<String> = progress.withLock { $0.suspicion.avoided }
         guard !silent.isEmpty, !places.isEmpty else { return [] }
         let needed: [String] = states.withLock { $0.values.flatMap(\.neededSilentNodes) }
         return silent.subtracting(needed).subtracting(slices.all.flatMap(\.headlessNodes)).sorted()
@@ -281,7 +282,7 @@ package final class ServiceAgent: Sendable {
             healthState.withLock { $0.recordUpdate(at: wallMilliseconds()) }
         }
         // `hasWork` is true while a table is not installed, or while unused chains await their delayed deletion.
-        if !allSucceeded || keepers.contains(where: \.hasWork) { scheduleRetry() }
+        if !allSucceeded || keepers.contains(where: \.hasWork) { wake(at: .now + Self.retryDelay) }
         return allSucceeded
     }
 
@@ -294,6 +295,8 @@ package final class ServiceAgent: Sendable {
             let changed = states[family]?.takeChanges() ?? []
             return (states[family] ?? ServiceState(), changed)
         }
+        // Noted first, because they are no longer pending. After an error, the table is rebuilt before the next search.
+        sweeps.withLock { $0[family, default: FlowSweeps()].note(changed, state) }
         if !changed.isEmpty || keeper.hasWork {
             let startedAt = ContinuousClock.now
             try keeper.apply(state, changed: changed)
@@ -302,16 +305,25 @@ package final class ServiceAgent: Sendable {
         // The changes come first: they are no longer pending, and would be lost if the repair threw.
         let isRepaired = needsRepair ? try keeper.repair(state) : false
         if isRepaired { board.repaired(keeper.table.part) }
-        var stale = StaleFlows()
-        for key in isFirstSync || isRepaired ? state.keys : changed {
-            if let service = state.service(key) { stale.add(service, state) }
+        if isFirstSync || isRepaired {
+            sweeps.withLock { $0[family]?.note(state.keys, state, isHistoryUnknown: true) }
         }
-        ConntrackCleaner.run(stale, family, logger)
+        sweep(family, state)
     }
 
-    private func scheduleRetry() {
+    private func sweep(_ family: IPFamily, _ state: ServiceState) {
+        let start = ContinuousClock.now
+        if let stale = sweeps.withLock({ $0[family]?.take(state, now: start) }) {
+            ConntrackCleaner.run(stale, family, logger)
+            sweeps.withLock { $0[family]?.recordSearch(from: start, to: .now) }
+        } else if let dueAt = sweeps.withLock({ $0[family]?.dueAt }) {
+            wake(at: dueAt)
+        }
+    }
+
+    private func wake(at time: ContinuousClock.Instant) {
         Task { [wakeUpSignal] in
-            do { try await Task.sleep(for: Self.retryDelay) } catch { return }
+            do { try await Task.sleep(until: time) } catch { return }
             wakeUpSignal.yield()
         }
     }
@@ -382,7 +394,7 @@ package final class ServiceAgent: Sendable {
     }
 }
 
-/// Deletes the conntrack entries of UDP flows whose endpoints no longer serve.
+/// Deletes the conntrack entries that lead to the wrong endpoints.
 enum ConntrackCleaner {
     /// `stale` lists the addresses and ports to check, each with the endpoints that still serve there.
     static func run(_ stale: StaleFlows, _ family: IPFamily, _ logger: Logger) {
@@ -390,9 +402,10 @@ enum ConntrackCleaner {
         do {
             let stale = stale.at(nodeAddresses: try LocalAddresses.all())
             let table = try Conntrack()
-            for flow in try table.flows(family, where: stale.isStale) { try table.remove(flow) }
+            let flows = try table.flows(family, includesAnswered: stale.includesAnswered, where: stale.isStale)
+            for flow in flows { try table.remove(flow) }
         } catch {
-            logger.warning("proxy: stale UDP connections were not removed: \(error)")
+            logger.warning("proxy: stale conntrack entries were not removed: \(error)")
         }
     }
 }

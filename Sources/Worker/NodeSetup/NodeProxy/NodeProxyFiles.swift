@@ -3,6 +3,7 @@
 import API
 import Glibc
 import NetBalancer
+import Proxy
 import System
 
 /// The worker tells its node proxy these things.
@@ -10,10 +11,14 @@ package struct NodeProxyOrders: Hashable, Sendable {
     /// The nodes whose machines do not answer. The order lapses, because a stopped worker cannot withdraw it.
     package struct Silence: Hashable, Sendable {
         let nodes: Set<String>
+        /// Those of `nodes` that answer again, but may have rebooted.
+        let returned: Set<String>
         /// In milliseconds of the monotonic clock.
         let until: Int64
 
-        package init(nodes: Set<String>, until: Int64) { (self.nodes, self.until) = (nodes, until) }
+        package init(nodes: Set<String>, returned: Set<String> = [], until: Int64) {
+            (self.nodes, self.returned, self.until) = (nodes, returned, until)
+        }
     }
 
     package var silence: Silence = Silence(nodes: [], until: 0)
@@ -38,19 +43,23 @@ package struct NodeProxyOrders: Hashable, Sendable {
         (pods, trialPod) = (Set(addresses("pods")), addresses("trialPod"))
         (impairment, stepsAside) = (UInt8(clamping: tree["impairment"]?.int ?? 0), tree["stepsAside"] == true)
         isStopping = tree["isStopping"] == true
+        func names(_ list: JSON?) -> Set<String> { Set((list?.elements ?? []).compactMap(\.string)) }
         silence = Silence(
-            nodes: Set((tree["silentNodes"]?.elements ?? []).compactMap(\.string)), until: tree["silentUntil"]?.int ?? 0
-        )
+            nodes: names(tree["silentNodes"]), returned: names(tree["returnedNodes"]),
+            until: tree["silentUntil"]?.int ?? 0)
     }
 
-    package func silentNodes(at now: Int64) -> Set<String> { now < silence.until ? silence.nodes : [] }
+    package func suspicion(at now: Int64) -> NodeSuspicion {
+        now < silence.until ? NodeSuspicion(avoided: silence.nodes, returned: silence.returned) : NodeSuspicion()
+    }
 
     var tree: JSON {
         [
             "pods": .array(pods.sorted().map { .string($0.description) }),
             "trialPod": .array(trialPod.map { .string($0.description) }), "impairment": .int(Int64(impairment)),
             "stepsAside": .bool(stepsAside), "silentNodes": .array(silence.nodes.sorted().map { .string($0) }),
-            "silentUntil": .int(silence.until), "isStopping": .bool(isStopping)
+            "silentUntil": .int(silence.until), "isStopping": .bool(isStopping),
+            "returnedNodes": .array(silence.returned.sorted().map { .string($0) })
         ]
     }
 }
