@@ -39,9 +39,11 @@ extension PodExecutor {
         }
         if Task.isCancelled { return .startCancelled(name: name) }
         steps.record("image", "\(spec.image) for \(name)", context.pod, startTime)
+        let pins = VersionPins()
+        defer { release(pins) }
         let config: ContainerConfig
         do {
-            config = try await containerConfig(spec, attempt, image, sandbox, context)
+            config = try await containerConfig(spec, attempt, image, sandbox, pins, context)
         } catch let error as ImageError {
             if let volumeImage = error.image {
                 return .imageVolumeFailed(name: name, image: volumeImage, reason: error.reason, message: error.message)
@@ -65,9 +67,16 @@ extension PodExecutor {
         return await launch(spec, config, sandboxID, sandbox, context)
     }
 
+    private func release(_ pins: VersionPins) {
+        do throws(FileError) { try pins.release() } catch {
+            logger.warning("failed to remove an old version of a volume", metadata: ["error": "\(error)"])
+        }
+    }
+
     /// Builds the CRI configuration of a container: environment, mounts, resources and devices.
     private func containerConfig(
-        _ spec: ContainerSpec, _ attempt: UInt32, _ image: Image, _ sandbox: SandboxConfig, _ context: PodContext
+        _ spec: ContainerSpec, _ attempt: UInt32, _ image: Image, _ sandbox: SandboxConfig, _ pins: VersionPins,
+        _ context: PodContext
     ) async throws -> ContainerConfig {
         var facts = podFacts(context)
         for reference in Environment.references(spec.json, namespace: context.spec.namespace) {
@@ -83,7 +92,7 @@ extension PodExecutor {
         let environment = try Environment.variables(spec.json, context.pod, facts)
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
-            canRecurse: try await supportsRecursiveReadOnly(spec.json, context.pod))
+            canRecurse: try await supportsRecursiveReadOnly(spec.json, context.pod), pins: pins)
         // Use a separate thread, because a host volume may be on an unresponsive network file system.
         var mounts = try await TimedFileOperation.run("mount", "the volumes of \(spec.name)", scope: context.spec.uid) {
             try volumeMounts.mounts(spec.json, volumes: volumesByName, environment: environment)

@@ -46,12 +46,17 @@ package enum AtomicWriter {
         try volume.link(version, at: "..data")
         try linkTopLevelNames(files.keys, volume)
         // The pod may have changed the link, so remove its target only if that is the name of an older version.
-        if let oldVersion, oldVersion.hasPrefix(bytes: ".."), oldVersion != "..", !oldVersion.contains(byte: "/"),
-            oldVersion != version
+        if let oldVersion, isVersion(oldVersion), oldVersion != version,
+            !VersionPins.postponeRemoval(of: oldVersion, in: volume)
         {
             try volume.remove(oldVersion)
         }
         return true
+    }
+
+    /// Whether `name` can be that of a version's directory.
+    static func isVersion(_ name: String) -> Bool {
+        name.hasPrefix(bytes: "..") && name != ".." && !name.contains(byte: "/")
     }
 
     /// The files without `.` and empty steps in their paths, which the API allows: `./a//b/` is `a/b`.

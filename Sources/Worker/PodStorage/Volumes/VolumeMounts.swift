@@ -10,8 +10,11 @@ package struct VolumeMounts: Sendable {
     package let podDirectory: String
     /// Whether the runtime supports recursive read-only mounts.
     private let supportsRecursiveReadOnly: Bool
+    /// Keeps the files behind the subPaths of projected volumes. The caller releases it when the container has started.
+    private let pins: VersionPins?
 
-    package init(podDirectory: String, canRecurse: Bool = false) {
+    package init(podDirectory: String, canRecurse: Bool = false, pins: VersionPins? = nil) {
+        self.pins = pins
         self.podDirectory = podDirectory
         self.supportsRecursiveReadOnly = canRecurse
     }
@@ -156,8 +159,9 @@ package struct VolumeMounts: Sendable {
         }
         do throws(FileError) {
             let root = try TenantDirectory(volume)
+            let path = try pins?.pinning(subPath, in: root) ?? subPath
             // Missing directories get the volume's mode, so that a user who may write to the volume may write here too.
-            let file = try root.open(subPath, making: mode_t(root.status?.permissions ?? 0o750))
+            let file = try root.open(path, making: mode_t(root.status?.permissions ?? 0o750))
             return try bind(file, "\(podDirectory)/volume-subpaths/\(name)/\(container)/\(index)")
         } catch {
             throw ConfigurationError(
