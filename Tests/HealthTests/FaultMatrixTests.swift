@@ -132,6 +132,7 @@ struct FaultMatrixTests {
         .trial(MasterTrial(.kubelet, target: "w1", .failed("silent")), "kubelet-unreachable w1", seconds: 21),
         .condition("Ready", "Unknown", "node-down", seconds: 1), .condition("Ready", "False", "node-not-ready"),
         .condition("DiskPressure", "True", "node-pressure"),
+        Fault("a claim fills its disk", "volume-over-size shop/uploads", seconds: 3) { $0.overfill(.fillsDisk) },
         .condition("MasterUnreachable", "True", "node-misses-master", seconds: 7),
         .condition("PodNetworkUnreachable", "True", "pod-network-unreachable", seconds: 1),
         .condition("ServiceUnreachable", "True", "service-unreachable", seconds: 1),

@@ -37,7 +37,9 @@ private func usage(
 struct KubeletEvictionTests {
     private func decide(_ stats: NodeStats, mayFreeImages: Bool = false) -> Eviction.Decision {
         var core = Eviction(EvictionThresholds())
-        return core.decide(stats, mayFreeImages: mayFreeImages, now: .seconds(1))
+        let first = core.decide(stats, mayFreeImages: mayFreeImages, now: .seconds(1))
+        // A full disk must outlast one check.
+        return first.shortDevices.isEmpty ? first : core.decide(stats, mayFreeImages: mayFreeImages, now: .seconds(11))
     }
 
     @Test func `a node with room evicts no pod`() {

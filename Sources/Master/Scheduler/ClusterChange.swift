@@ -73,8 +73,7 @@ enum ClusterChange {
 extension SchedulingNode {
     /// Whether the pod would fit this node if no other pods ran on it.
     func canRunWhenEmpty(_ pod: SchedulingPod) -> Bool {
-        guard !unschedulable || pod.tolerates(SchedulingCycle.cordonTaint),
-            taints.allSatisfy({ $0.effect == "PreferNoSchedule" || pod.tolerates($0) }),
+        guard !unschedulable || pod.tolerates(SchedulingCycle.cordonTaint), !repels(pod),
             pod.constraints?.accepts(self) ?? true, pod.neededFeatures.isSubset(of: features)
         else { return false }
         let needed = pod.requests

@@ -68,9 +68,11 @@ package enum FindingName: String, CaseIterable, Sendable {
     case nodeReserveLow = "node-reserve-low"
     case podTrafficUnencrypted = "pod-traffic-unencrypted"
 
+    case volumeOverSize = "volume-over-size"
+
     /// What the subject of a finding names.
     package enum Area: Sendable {
-        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn
+        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn, claim
     }
 
     package var area: Area {
@@ -90,6 +92,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority
+        case .volumeOverSize: .claim
         case .noNodeReady, .nodeDown, .nodeNotReady, .nodePressure, .nodeMissesMaster, .podNetworkUnreachable,
             .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown,
             .kubeletUnreachable, .nodeUnreported, .nodePortsClosed, .nodeStartsNoPods, .nodeReserveLow,
@@ -136,7 +139,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
             .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
-        case .podsWait, .masterReserveLow, .clusterReserveLow: false
+        case .podsWait, .masterReserveLow, .clusterReserveLow, .volumeOverSize: false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node
         }
@@ -152,7 +155,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .twoHistories, .restoredCopy, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable:
             .zero
         case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
-        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow: .seconds(2)
+        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow, .volumeOverSize: .seconds(2)
         case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)

@@ -99,12 +99,16 @@ package struct NodeEvidence: Hashable, Sendable {
     package var isVacant: Bool
     /// It is vacant and cordoned, so somebody probably works on it.
     package var isDrained: Bool
+    var overSizeClaims: [OverSizeClaim]
 
     package init(_ node: JSON) {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
         (name, isUnreported) = (node.name, FenceReport.isAwaited(node))
         isVacant = NodeTrial.condition(NodeTrial.occupancy, in: node)?["status"]?.string == "False"
         isDrained = isVacant && node["spec", "unschedulable"] == true
+        // A stock kubelet leaves the list of the worker that it has replaced.
+        overSizeClaims = OverSizeClaim.listed(in: node)
+        if !overSizeClaims.isEmpty, node.isStockNode { overSizeClaims = [] }
         readiness = Self.readiness(conditions.first { $0["type"]?.string == "Ready" }, of: node)
         pressures = Self.pressureTypes.filter { type in
             conditions.contains { $0["type"]?.string == type && $0["status"]?.string == "True" }
@@ -117,6 +121,7 @@ package struct NodeEvidence: Hashable, Sendable {
     /// Whether the rules need nothing of this node. They need a vacant one, because other nodes may miss it.
     package var isWell: Bool {
         readiness == .ready && pressures.isEmpty && trials.isEmpty && !isUnreported && !isVacant
+            && overSizeClaims.isEmpty
     }
 
     func misses(_ master: MasterEvidence) -> Bool {

@@ -84,10 +84,12 @@ extension HealthRules {
             guard case .failed(let failure) = node.trials[trial] else { return nil }
             return symptom(of: trial, node, failure)
         }
+        found += node.overSizeClaims.map { $0.symptom(on: node.name) }
         if !node.pressures.isEmpty {
             found.append(
                 Symptom(
-                    .nodePressure, node.name, "it evicts pods: \(node.pressures.joined(separator: ", "))",
+                    .nodePressure, node.name,
+                    "it is short of a resource, and may evict pods: \(node.pressures.joined(separator: ", "))",
                     remedy: "kubectl describe node \(node.name); free memory or disk there"))
         }
         let unknown: [String] = NodeTrial.allCases.filter { node.trials[$0] == .unknown }.map(\.rawValue)

@@ -76,7 +76,7 @@ package struct HealthRules {
 
     /// Whether the evidence is recent enough to show that a fault of this area has ended.
     func sees(_ area: FindingName.Area) -> Bool {
-        let nodesAge: Duration = area == .node ? evidence.nodes?.age ?? .zero : .zero
+        let nodesAge: Duration = [.node, .claim].contains(area) ? evidence.nodes?.age ?? .zero : .zero
         return area == .verdict || max(evidence.mastersAge, nodesAge) <= HealthEvidence.ageMax
     }
 

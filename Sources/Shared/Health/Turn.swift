@@ -115,7 +115,8 @@ extension Verdict {
         return findings.allSatisfy { finding in
             let name = FindingName(rawValue: finding.name)
             let isOwn = finding.subject.lowercased().split(separator: ",").contains(machine[...])
-            return finding.isAccepted || name?.isNote == true || (isOwn && finding.level == .atRisk)
+            let isNote = name?.isNote == true || finding.level == .ok
+            return finding.isAccepted || isNote || (isOwn && finding.level == .atRisk)
         }
     }
 }

@@ -45,7 +45,7 @@ extension Diagnosis {
 extension Finding {
     /// An upgrade may be the cure for these, or is not endangered by them.
     private static let upgradable: [FindingName] = [
-        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck
+        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck, .volumeOverSize
     ]
 
     package init(_ finding: HealthFinding) {
@@ -63,10 +63,11 @@ extension Finding {
             case .authority: "cluster's authority"
             case .verdict: "verdict"
             case .turn: "turn"
+            case .claim: "claim \(finding.subject)"
             case .loop: finding.part
             case nil: finding.subject
             }
-        let isTrouble: Bool = !finding.isAccepted && name?.isNote != true
+        let isTrouble: Bool = !finding.isAccepted && name?.isNote != true && finding.level != .ok
         self.init(subject, isTrouble ? finding.evidence : nil, remedy: finding.remedy)
         allowsUpgrade = Self.upgradable.contains { $0 == name } || name?.area == .node || name?.area == .work
         health = finding

@@ -130,12 +130,7 @@ package struct SchedulingCycle: Sendable {
     /// The taint that a pod must tolerate to be scheduled on a cordoned node.
     static let cordonTaint = Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")
 
-    private func checkTaints(_ node: NodeState) -> Refusal? {
-        guard node.view.taints.contains(where: { $0.effect != "PreferNoSchedule" && !pod.tolerates($0) }) else {
-            return nil
-        }
-        return .untolerated
-    }
+    private func checkTaints(_ node: NodeState) -> Refusal? { node.view.repels(pod) ? .untolerated : nil }
 
     private func checkNodeAffinity(_ node: NodeState) -> Refusal? {
         guard let constraints = pod.constraints, !constraints.accepts(node.view) else { return nil }

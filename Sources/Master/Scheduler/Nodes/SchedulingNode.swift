@@ -19,6 +19,8 @@ package struct SchedulingNode: Sendable, Hashable {
     var keepsSpareImages: Bool = false
     /// When the node was tainted as unreachable, in seconds since 1970.
     package var lostAt: Double?
+    /// While claims above their size cause its `DiskPressure`, a worker names here its other local claims.
+    private(set) var admittedClaims: Set<String> = []
 
     /// Creates a placeholder without resources for a node of which only the name is known.
     init(name: String) {
@@ -47,6 +49,19 @@ package struct SchedulingNode: Sendable, Hashable {
         keepsSpareImages = WorkerTrait.declared(by: json).contains(.keepsSpareImages)
         lostAt = (json["spec", "taints"]?.elements ?? []).filter { $0["key"] == "node.kubernetes.io/unreachable" }
             .compactMap { $0["timeAdded"]?.string.flatMap(Timestamp.parse) }.min()
+        if !isStock, let keys = json["metadata", "annotations", "tern.local/claims-admitted"]?.string {
+            admittedClaims = Set(keys.split(separator: ",").map(String.init))
+        }
+    }
+
+    /// Whether a taint keeps the pod away. A pod that has only admitted claims could run nowhere else, and is not to
+    /// blame for the full disk.
+    package func repels(_ pod: SchedulingPod) -> Bool {
+        taints.contains { taint in
+            guard taint.effect != "PreferNoSchedule", !pod.tolerates(taint) else { return false }
+            return taint.key != "node.kubernetes.io/disk-pressure" || taint.effect != "NoSchedule" || pod.claims.isEmpty
+                || !pod.claims.allSatisfy { admittedClaims.contains($0.key) }
+        }
     }
 
     /// Whether the node is known not to have the image with this qualified name.

@@ -76,6 +76,7 @@ struct NodeTotals: Sendable {
         var hasher = Hasher()
         hasher.combine(view.unschedulable)
         hasher.combine(view.taints)
+        hasher.combine(view.admittedClaims)
         barrier = view.unschedulable || !view.taints.isEmpty ? hasher.finalize() : nil
         hasPreferNoScheduleTaint = view.taints.contains { $0.effect == "PreferNoSchedule" }
     }

@@ -96,7 +96,7 @@ package struct NoticeLedger: Hashable, Sendable {
         // A verdict from the time without a leader says little about the cluster that has one again.
         guard !has(.verdictMissing), scope == .majority || !has(.noMajority) else { return }
         var present: [HealthFinding] = verdict.findings.filter {
-            !$0.isAccepted && $0.name != FindingName.plannedWork.rawValue
+            !$0.isAccepted && $0.level != .ok && $0.name != FindingName.plannedWork.rawValue
                 && ($0.name == FindingName.noMajority.rawValue) == (scope == .majority)
         }
         if verdict.isOnlyPlanned {

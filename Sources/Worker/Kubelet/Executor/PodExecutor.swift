@@ -280,6 +280,9 @@ package final class PodExecutor: Sendable {
         cachedNode.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
     }
 
+    /// The metadata and spec of the Node as last read; nil before the first read.
+    var knownNode: JSON? { cachedNode.withLock { $0 } }
+
     var spareImages: SpareImages { SpareImages(of: cachedNode.withLock { $0 } ?? [:]) }
 
     /// Checks a new pod's node affinity and tolerations against the Node, and returns the reason to reject it, if any.

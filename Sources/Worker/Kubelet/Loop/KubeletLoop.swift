@@ -37,7 +37,7 @@ package final class KubeletLoop: Sendable {
         /// Runs a closure on the loop's state.
         case access(@Sendable (inout NodePods) -> Void)
         case evict(uid: String, PodLife.TerminationCause)
-        case pressures([String])
+        case pressures([String], admittedClaims: Set<String>?)
         /// Whether the machine is shutting down.
         case shutdown(Bool)
         /// Changes the loop's state, and has it decide again.
@@ -92,7 +92,9 @@ package final class KubeletLoop: Sendable {
     /// Evicts a pod, for example because it exceeds its limits or the node is short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.TerminationCause) { sender.yield(.evict(uid: uid, verdict)) }
     /// Sets the node's pressure conditions, under which new pods are rejected.
-    package func update(pressures: [String]) { sender.yield(.pressures(pressures)) }
+    package func update(pressures: [String], admittedClaims: Set<String>? = nil) {
+        sender.yield(.pressures(pressures, admittedClaims: admittedClaims))
+    }
 
     /// Sets whether the machine is shutting down. While it is, new pods wait.
     package func update(isShuttingDown: Bool) {
@@ -228,7 +230,7 @@ package final class KubeletLoop: Sendable {
         case .mirror(let name, let outcome): state.pods.mirrorWritten(name, outcome, now: now)
         case .access(let body): return body(&state.pods)
         case .evict(let uid, let verdict): state.pods.evict(uid, verdict)
-        case .pressures(let pressures): state.pods.pressures = pressures
+        case .pressures(let types, let claims): (state.pods.pressures, state.pods.admittedClaims) = (types, claims)
         case .shutdown(let isShuttingDown): state.pods.setShuttingDown(isShuttingDown)
         case .change(let body): body(&state.pods)
         }

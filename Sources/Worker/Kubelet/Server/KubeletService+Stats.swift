@@ -11,12 +11,8 @@ import System
 
 extension KubeletService {
     func serveMetrics(_ response: HTTPResponseWriter) async {
-        // `life` returns the kubelet's state of a pod, whose `pod` is the API object.
-        let podStates = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
-        let pods = podStates.filter { $0.newestSandbox != nil }.map {
-            ClaimMetrics.Pod($0.pod, executor.volumes(of: $0.spec.uid))
-        }
-        await claims.measure(pods)
+        let pods = await stats.podsWithVolumes()
+        await claims.measure(pods, stats.meter)
         countVolumes(pods)
         let text = metrics.render() + executor.operationMetrics.registry.render()
         response.text(200, text, contentType: MetricsRegistry.contentType)

@@ -1,6 +1,6 @@
-// The metrics `kubelet_volume_stats_*`, which show how full the file system of each PersistentVolumeClaim is. Block
-// volumes have no such metrics. A volume on an unresponsive server is left out until the server is back, and delays a
-// scrape by at most a few seconds.
+// The metrics `kubelet_volume_stats_*`, which show how full each PersistentVolumeClaim is: its own directory for the
+// class `local`, and otherwise its file system. Block volumes have no such metrics. A volume on an unresponsive server
+// is left out until the server is back, and delays a scrape by at most a few seconds.
 import API
 import Glibc
 import Logging
@@ -17,14 +17,29 @@ final class ClaimMetrics: Sendable {
 
     private static let cacheTTL: Nanoseconds = .seconds(10)
     private static let timeoutSeconds: Int64 = 5
-    private static let definitions: [(name: String, help: String, value: @Sendable (FileSystemStats) -> Int64)] = [
-        ("capacity_bytes", "Size of the volume's file system.", { $0.disk.totalBytes }),
-        ("available_bytes", "Bytes that pods can still write.", { $0.disk.freeBytes }),
-        ("used_bytes", "Bytes that are in use.", { $0.usedBytes }),
-        ("inodes", "Files that the file system can have.", { $0.inodes }),
-        ("inodes_free", "Files that can still be made.", { $0.freeInodes }),
-        ("inodes_used", "Files that exist.", { $0.inodes - $0.freeInodes })
+    private static let definitions: [(name: String, help: String, value: @Sendable (Figures) -> Int64)] = [
+        ("capacity_bytes", "Size of a claim of the class local, or of the volume's file system.", { $0.bytes.total }),
+        ("available_bytes", "Bytes that pods can still write.", { $0.bytes.free }),
+        ("used_bytes", "Bytes that are in use.", { $0.bytes.used }),
+        ("inodes", "Files that the file system can have.", { $0.inodes.total }),
+        ("inodes_free", "Files that can still be made.", { $0.inodes.free }),
+        ("inodes_used", "Files that exist.", { $0.inodes.used })
     ]
+
+    private struct Figures {
+        let bytes: (total: Int64, free: Int64, used: Int64)
+        let inodes: (total: Int64, free: Int64, used: Int64)
+
+        init(_ stats: FileSystemStats) {
+            bytes = (stats.disk.totalBytes, stats.disk.freeBytes, stats.usedBytes)
+            inodes = (stats.inodes, stats.freeInodes, stats.inodes - stats.freeInodes)
+        }
+
+        init(_ claim: ClaimUsage) {
+            bytes = (claim.sizeBytes, claim.availableBytes, claim.sample.used.bytes)
+            inodes = (claim.sample.fileSystem.inodes, claim.sample.fileSystem.freeInodes, claim.sample.used.inodes)
+        }
+    }
 
     /// A pod and its volumes, by their names in the pod.
     struct Pod: Sendable {
@@ -64,7 +79,7 @@ final class ClaimMetrics: Sendable {
     }
 
     /// Updates the metrics, unless they are less than ten seconds old.
-    func measure(_ pods: [Pod]) async {
+    func measure(_ pods: [Pod], _ meter: VolumeMeter) async {
         let now = Clock.steady()
         let isFresh = state.withLock { state in
             if let at = state.measuredAt, now &- at < Self.cacheTTL { return true }
@@ -73,8 +88,13 @@ final class ClaimMetrics: Sendable {
         }
         if isFresh { return }
         let paths = pods.reduce(into: [ClaimKey: String]()) { $0.merge($1.claims) { first, _ in first } }
+        await meter.update(pods)
+        let (known, unknown) = meter.claims
+        let local: Set<String> = unknown.union(known.map(\.key))
         let pathsToMeasure = state.withLock { state in
-            let pathsToMeasure = paths.filter { !state.pending.contains($0.key) }
+            let pathsToMeasure = paths.filter {
+                !state.pending.contains($0.key) && !local.contains($0.key.joined(separator: "/"))
+            }
             state.pending.formUnion(pathsToMeasure.keys)
             return pathsToMeasure
         }
@@ -85,7 +105,11 @@ final class ClaimMetrics: Sendable {
                 results[claim] = stats
             }
         }
-        publish(results)
+        var figures: [ClaimKey: Figures] = results.mapValues { Figures($0) }
+        for claim in known where paths[[claim.namespace, claim.name]] != nil || claim.excess(.bytes) > 0 {
+            figures[[claim.namespace, claim.name]] = Figures(claim)
+        }
+        publish(figures)
     }
 
     private func readStats(_ claim: ClaimKey, _ path: String) async -> FileSystemStats? {
@@ -102,7 +126,7 @@ final class ClaimMetrics: Sendable {
         }
     }
 
-    private func publish(_ results: [ClaimKey: FileSystemStats]) {
+    private func publish(_ results: [ClaimKey: Figures]) {
         for (family, definition) in zip(families, Self.definitions) {
             for (claim, stats) in results { family.set(Double(definition.value(stats)), claim) }
         }

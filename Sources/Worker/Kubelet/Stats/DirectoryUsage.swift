@@ -6,6 +6,7 @@ import System
 package struct DirectoryUsage: Sendable, Equatable {
     /// The limit on the hard-linked files that are remembered. Further ones count once for each name.
     private static let hardLinkedInodesMax = 1 << 20
+    private static let stretchEntries: Int = 256
 
     package var bytes: Int64 = 0
     package var inodes: Int64 = 0
@@ -16,13 +17,21 @@ package struct DirectoryUsage: Sendable, Equatable {
     }
 
     /// Measures a directory. Files that vanish meanwhile are ignored, because containers keep running.
-    package static func measure(_ directory: TenantDirectory) throws(FileError) -> DirectoryUsage {
+    /// `shouldGoOn` is called after every 256 entries and may pause. If it returns false, this throws `ECANCELED`.
+    package static func measure(
+        _ directory: TenantDirectory, shouldGoOn: () -> Bool = { true }
+    ) throws(FileError) -> DirectoryUsage {
         guard let root = directory.status else { throw FileError("stat", directory.path) }
         var usage = DirectoryUsage()
         var hardLinkedInodes: Set<UInt64> = []
+        var entries = 0
         usage.add(root)
         // The closure returns whether to descend into the entry.
         try directory.forEachFile { entry throws(FileError) in
+            entries += 1
+            guard entries % stretchEntries != 0 || shouldGoOn() else {
+                throw FileError("measure", directory.path, ECANCELED)
+            }
             let status = entry.status
             guard status.device == root.device else { return false }
             // Skip a hard-linked file that was already counted under another name.

@@ -58,10 +58,15 @@ package struct VolumeUsage: Sendable, Equatable {
     package var name: String
     package var usedBytes: Int64
     package var usedInodes: Int64
-    /// Whether the volume is an emptyDir with `medium: Memory`.
+    /// Whether the volume is an emptyDir in memory or huge pages.
     var isMemory: Bool
+    /// When the measurement began, by the steady clock.
+    var measuredAt: Nanoseconds
 
-    package init(name: String, usedBytes: Int64, usedInodes: Int64, isMemory: Bool = false) {
+    package init(
+        name: String, usedBytes: Int64, usedInodes: Int64, isMemory: Bool = false, measuredAt: Nanoseconds = 0
+    ) {
+        self.measuredAt = measuredAt
         self.name = name
         self.usedBytes = usedBytes
         self.usedInodes = usedInodes
@@ -80,7 +85,12 @@ package struct PodUsage: Sendable {
     package var sandbox: ContainerUsage?
     package var interfaces: [InterfaceUsage] = []
     package var containers: [ContainerUsage] = []
+    /// The emptyDir volumes.
     package var volumes: [VolumeUsage] = []
+    /// The claims of the class `local`.
+    package var claims: [MountedClaim] = []
+    /// Whether one of these lists lacks a volume, because its usage is not known.
+    package var hasUnmeasuredVolume: Bool = false
     /// How often each container has ended for lack of memory, by its name.
     package var memoryKills: [String: Int64] = [:]
     /// False for a pod that has finished or is already being stopped.
@@ -107,6 +117,8 @@ package struct FileSystemUsage: Sendable, Equatable {
     package var disk = Disk(totalBytes: 0, freeBytes: 0)
     package var inodes: Int64 = 0
     package var freeInodes: Int64 = 0
+    /// The device number, which tells file systems apart.
+    package var device: UInt64 = 0
     /// The bytes that the runtime's images use on this file system; nil if that is not measured.
     package var usedBytes: Int64?
     package init() {}
@@ -135,6 +147,8 @@ package struct NodeStats: Sendable {
     package var processesMax: Int64 = 0
     var bootedAt: Nanoseconds = 0
     package var pods: [PodUsage] = []
+    /// The claims of the class `local` on this node, including those that have had a pod and now have none.
+    package var claims: [ClaimUsage] = []
     package init() {}
 
     package var workingSetBytes: Int64 { max(0, facts.memoryBytes &- memoryAvailableBytes) }

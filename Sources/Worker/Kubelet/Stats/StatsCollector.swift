@@ -1,5 +1,5 @@
 // Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
-// and the disk. One collection serves all callers for a second. Volumes are measured on separate threads.
+// and the disk. One collection serves all callers for a second. `VolumeMeter` measures the volumes.
 // A figure that cannot be read is never reported as 0: the collection fails, and nothing is decided from it.
 import API
 import CRI
@@ -15,8 +15,6 @@ package final class StatsCollector: Sendable {
     private static let cacheTTL: Nanoseconds = .second
     /// The minimum time between the two samples of a rate.
     private static let rateWindow: Nanoseconds = .seconds(5)
-    /// How long the usage of volumes is cached, because measuring it loads the disk.
-    private static let volumeCacheTTL: Nanoseconds = .seconds(60)
 
     private struct Sample {
         var cpuNanoseconds: Int64
@@ -28,8 +26,6 @@ package final class StatsCollector: Sendable {
         var samples: [String: Sample] = [:]
         /// The last computed CPU rate of each cgroup in nanocores, by path.
         var rates: [String: (nanocores: Int64, since: Nanoseconds)] = [:]
-        /// The usage of each pod's emptyDir volumes, by pod UID.
-        var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
         /// The `/dev` name of each device number.
         var deviceNames: [String: String] = [:]
     }
@@ -38,16 +34,33 @@ package final class StatsCollector: Sendable {
     private let loop: KubeletLoop
     private let logger: Logger
     private let state = Mutex(State())
+    let meter: VolumeMeter
 
     package init(executor: PodExecutor, loop: KubeletLoop, logger: Logger) {
         self.executor = executor
         self.loop = loop
         self.logger = logger
+        meter = VolumeMeter(
+            rootDirectory: executor.configuration.rootDirectory, client: executor.client, logger: logger)
+    }
+
+    /// The pods that have had a sandbox, with their volumes.
+    func podsWithVolumes() async -> [ClaimMetrics.Pod] {
+        let lives = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
+        return lives.filter { $0.newestSandbox != nil }.map {
+            ClaimMetrics.Pod($0.pod, executor.volumes(of: $0.spec.uid))
+        }
     }
 
     package func collect() async throws(RuntimeError) -> NodeStats {
+        if let last = state.withLock({ $0.last }), Clock.steady() &- last.at < Self.cacheTTL { return last.stats }
+        return try await collectAgain()
+    }
+
+    /// Collects, however recent the last collection is.
+    func collectAgain() async throws(RuntimeError) -> NodeStats {
+        await meter.update(await podsWithVolumes())
         let now = Clock.steady()
-        if let last = state.withLock({ $0.last }), now &- last.at < Self.cacheTTL { return last.stats }
         // The runtime's statistics by container ID, mainly for the size of the writable layers.
         let layers = Dictionary(
             try await executor.runtime.containerStats().map { ($0.id, $0) }, uniquingKeysWith: { $1 })
@@ -60,7 +73,7 @@ package final class StatsCollector: Sendable {
             stats.systemContainers = try systemContainers(since: stats.bootedAt, now)
             for life in podStates where life.newestSandbox != nil {
                 var pod = try usage(of: life, layers, now)
-                pod.volumes = await volumes(of: life, now)
+                meter.fill(&pod, of: ClaimMetrics.Pod(life.pod, executor.volumes(of: life.spec.uid)))
                 pod.memoryKills = loop.counts.memoryKills.counts(of: life.spec.uid)
                 pod.isEvictable = !life.isEnding && !life.isFinished
                 stats.pods.append(pod)
@@ -69,18 +82,17 @@ package final class StatsCollector: Sendable {
             // Code 2 is the gRPC status UNKNOWN.
             throw RuntimeError(code: 2, message: "cannot measure the node: \(error)")
         }
+        stats.claims = meter.claims.known
         stats.imageFS = await imageFileSystem(stats.nodeFS)
         stats.rateWindow = now &- (state.withLock { $0.rates.values.map(\.since).min() } ?? now)
         let snapshot = stats
         // Keep cached values only for the cgroups and pods that still exist.
         let podPaths = stats.pods.flatMap { pod in [pod.cgroupPath] + pod.containers.map(\.cgroupPath) }
         let paths = Set(podPaths + stats.systemContainers.map(\.cgroupPath) + ["/"])
-        let uids = Set(podStates.map(\.spec.uid))
         state.withLock { state in
             state.last = (snapshot, now)
             state.samples = state.samples.filter { paths.contains($0.key) }
             state.rates = state.rates.filter { paths.contains($0.key) }
-            state.volumes = state.volumes.filter { uids.contains($0.key) }
         }
         return snapshot
     }
@@ -255,44 +267,14 @@ package final class StatsCollector: Sendable {
         }
         return result
     }
-
-    /// Measures the pod's emptyDir volumes. Returns none if that fails or times out.
-    private func volumes(of life: PodLife, _ now: Nanoseconds) async -> [VolumeUsage] {
-        let emptyDirs = (life.pod["spec", "volumes"]?.elements ?? []).filter { $0["emptyDir"] != nil }
-        guard !emptyDirs.isEmpty else { return [] }
-        let uid = life.spec.uid
-        if let cached = state.withLock({ $0.volumes[uid] }), now &- cached.at < Self.volumeCacheTTL {
-            return cached.usage
-        }
-        let ready = executor.volumes(of: uid)
-        // A kubelet that has just started has not prepared the pod yet, and must not cache that it has no volumes.
-        guard !ready.isEmpty else { return [] }
-        let directories = emptyDirs.compactMap { volume -> (name: String, path: String, isMemory: Bool)? in
-            let name = volume["name"]?.string ?? ""
-            return ready[name].map { (name, $0.path, volume["emptyDir", "medium"]?.string == "Memory") }
-        }
-        do {
-            let usage = try await TimedFileOperation.run("measure", "the volumes of \(life.spec.fullName)") {
-                try directories.map { name, path, isMemory in
-                    let used = try DirectoryUsage.measure(path)
-                    return VolumeUsage(name: name, usedBytes: used.bytes, usedInodes: used.inodes, isMemory: isMemory)
-                }
-            }
-            state.withLock { $0.volumes[uid] = (usage, now) }
-            return usage
-        } catch {
-            logger.debug(
-                "failed to measure a pod's volumes", metadata: ["pod": "\(life.spec.fullName)", "error": "\(error)"])
-            return []
-        }
-    }
 }
 
 extension FileSystemUsage {
     /// The usage of the file system at `path`; without a capacity, which means unknown, if it cannot be read.
     init(at path: String) {
         self.init()
-        guard let fileSystem = FileSystemStats.read(path) else { return }
+        guard let fileSystem = FileSystemStats.read(path), let status = Files.status(path) else { return }
+        device = status.device
         disk = fileSystem.disk
         inodes = fileSystem.inodes
         freeInodes = fileSystem.freeInodes

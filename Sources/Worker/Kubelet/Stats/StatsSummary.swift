@@ -46,16 +46,25 @@ package enum StatsSummary {
         json["io"] = ioStats(time, pod.group)
         json["swap"] = swap(time, pod.group)
         if !pod.interfaces.isEmpty { json["network"] = network(time, pod.interfaces) }
-        if !pod.volumes.isEmpty {
-            json["volume"] = .array(
-                pod.volumes.map { volume in
-                    var usage = diskUsage(time, stats.nodeFS, volume.usedBytes, volume.usedInodes)
-                    usage["name"] = .string(volume.name)
-                    return usage
-                })
+        let emptyDirs: [JSON] = pod.volumes.map { volume in
+            var usage = diskUsage(time, stats.nodeFS, volume.usedBytes, volume.usedInodes)
+            usage["name"] = .string(volume.name)
+            return usage
         }
+        let volumes: [JSON] = emptyDirs + pod.claims.map { claim($0, time) }
+        if !volumes.isEmpty { json["volume"] = .array(volumes) }
         json["ephemeral-storage"] = diskUsage(time, stats.nodeFS, pod.diskBytes, nil)
         if let group = pod.group { json["process_stats"] = ["process_count": .int(group.processes)] }
+        return json
+    }
+
+    private static func claim(_ claim: MountedClaim, _ time: JSON) -> JSON {
+        let (usage, used) = (claim.usage, claim.usage.sample.used)
+        var json = diskUsage(time, usage.sample.fileSystem, used.bytes, used.inodes)
+        json["capacityBytes"] = .int(usage.sizeBytes)
+        json["availableBytes"] = .int(usage.availableBytes)
+        json["name"] = .string(claim.name)
+        json["pvcRef"] = ["name": .string(usage.name), "namespace": .string(usage.namespace)]
         return json
     }
 

@@ -1,6 +1,6 @@
 // The kubelet's eviction logic. It evicts pods that exceed their own storage limits and, when the node is short of a
 // resource, the pod that exceeds its requests most. Order, messages and conditions follow Kubernetes, and critical pods
-// are never evicted. No I/O: usage and time are arguments.
+// are never evicted. For a disk, `EvictionForDisk` narrows the choice. No I/O: usage and time are arguments.
 import API
 import CRI
 import NodeHost
@@ -12,6 +12,8 @@ package struct Eviction: Sendable {
     /// How long to wait for an evicted pod to stop before evicting another.
     static let victimStopTimeout: Nanoseconds = .seconds(30)
     private static let graceSeconds: Int64 = 1
+    /// A `DiskPressure` that claims have caused ends at once when so many times the threshold is free.
+    private static let reliefFactor: Double = 1.25
 
     package struct Victim: Sendable {
         package var pod: PodSpec
@@ -28,6 +30,10 @@ package struct Eviction: Sendable {
         package var shortage: String?
         /// Whether unused images must be removed before any pod is evicted.
         package var shouldRemoveImages = false
+        /// The device numbers of the file systems that are short of space or inodes.
+        package var shortDevices: Set<UInt64> = []
+        /// While claims above their size cause `DiskPressure`, the other claims, whose pods may start; otherwise nil.
+        package var admittedClaims: Set<String>?
     }
 
     /// An eviction signal that has fallen below its threshold.
@@ -35,24 +41,36 @@ package struct Eviction: Sendable {
         var signal: EvictionThresholds.Signal
         var threshold: Int64
         var available: Int64
+
+        /// nil unless it concerns a file system.
+        func disk(in stats: NodeStats) -> FileSystemShortage? {
+            switch signal {
+            case .memory, .processes: nil
+            case .nodeFS: FileSystemShortage(resource: .bytes, fileSystem: stats.nodeFS, threshold: threshold)
+            case .nodeInodes: FileSystemShortage(resource: .inodes, fileSystem: stats.nodeFS, threshold: threshold)
+            case .imageFS: FileSystemShortage(resource: .bytes, fileSystem: stats.imageFS, threshold: threshold)
+            case .imageInodes: FileSystemShortage(resource: .inodes, fileSystem: stats.imageFS, threshold: threshold)
+            }
+        }
     }
 
     private let thresholds: EvictionThresholds
     /// The time at which each pressure condition's threshold was last crossed.
     private var lastCrossedAt: [String: Nanoseconds] = [:]
     private var lastVictim: (uid: String, at: Nanoseconds)?
+    private var forDisk: EvictionForDisk = EvictionForDisk()
+    /// Whether claims above their size have caused the last shortage of a disk.
+    private var isFilledByClaims: Bool = false
 
     package init(_ thresholds: EvictionThresholds) { self.thresholds = thresholds }
 
     /// Decides on pressure conditions and evictions. `mayFreeImages` says that removing images could still free disk
     /// space, which is tried before evicting any pod.
     package mutating func decide(_ stats: NodeStats, mayFreeImages: Bool, now: Nanoseconds) -> Decision {
-        var decision = Decision()
         let shortages = shortages(stats)
-        for shortage in shortages { lastCrossedAt[shortage.signal.condition] = now }
-        lastCrossedAt = lastCrossedAt.filter { now &- $0.value < Self.pressureTransitionPeriod }
-        decision.pressures = lastCrossedAt.keys.sorted(by: >)
+        var decision = conditions(shortages, stats, now: now)
         let pods = stats.pods.filter { $0.isEvictable && !$0.spec.isCritical }
+        forDisk.observe(pods, isShort: !decision.shortDevices.isEmpty, now: now)
         decision.victims = pods.compactMap { pod in
             StorageLimits.excess(of: pod).map { message in
                 Victim(
@@ -70,17 +88,50 @@ package struct Eviction: Sendable {
         {
             return decision
         }
-        guard let pod = Self.ranked(pods, shortage.signal).first else { return decision }
-        lastVictim = (pod.spec.uid, now)
-        let message = Self.message(shortage, pod)
-        decision.victims = [
-            Victim(
-                pod: pod.spec,
-                verdict: .init(
-                    reason: "Evicted", message: message, graceSeconds: Self.graceSeconds, isDisruption: true),
-                signal: shortage.signal.rawValue)
-        ]
+        for shortage in shortages {
+            guard let victim = victim(of: shortage, among: pods, stats, now: now) else { continue }
+            lastVictim = (victim.pod.uid, now)
+            decision.victims = [victim]
+            break
+        }
         return decision
+    }
+
+    /// A decision without victims.
+    private mutating func conditions(_ shortages: [Shortage], _ stats: NodeStats, now: Nanoseconds) -> Decision {
+        let condition: String = EvictionThresholds.Signal.nodeFS.condition
+        let disks: [FileSystemShortage] = shortages.compactMap { $0.disk(in: stats) }
+        if !disks.isEmpty { isFilledByClaims = disks.allSatisfy { $0.isExplained(by: stats.claims) } }
+        for shortage in shortages { lastCrossedAt[shortage.signal.condition] = now }
+        lastCrossedAt = lastCrossedAt.filter { now &- $0.value < Self.pressureTransitionPeriod }
+        // The period keeps away a pod whose eviction has freed the disk. Files in a claim are freed by their owner.
+        if isFilledByClaims, !machineShortages(stats, scale: Self.reliefFactor).contains(where: \.signal.isDiskSignal) {
+            lastCrossedAt[condition] = nil
+        }
+        var decision = Decision()
+        decision.pressures = lastCrossedAt.keys.sorted(by: >)
+        decision.shortDevices = Set(disks.map(\.fileSystem.device))
+        if isFilledByClaims, lastCrossedAt[condition] != nil {
+            decision.admittedClaims = ClaimReport.innocent(among: stats.claims)
+        }
+        return decision
+    }
+
+    private mutating func victim(
+        of shortage: Shortage, among pods: [PodUsage], _ stats: NodeStats, now: Nanoseconds
+    ) -> Victim? {
+        let ranked: [PodUsage] = Self.ranked(pods, shortage.signal)
+        let choice: EvictionForDisk.Choice? =
+            if let disk = shortage.disk(in: stats) {
+                forDisk.choose(among: ranked, disk, stats, now: now)
+            } else { ranked.first.map { EvictionForDisk.Choice(pod: $0) } }
+        guard let choice else { return nil }
+        return Victim(
+            pod: choice.pod.spec,
+            verdict: .init(
+                reason: "Evicted", message: Self.message(shortage, choice.pod, choice.claim),
+                graceSeconds: Self.graceSeconds, isDisruption: true),
+            signal: shortage.signal.rawValue)
     }
 
     /// The signals below their thresholds, memory first.
@@ -96,7 +147,8 @@ package struct Eviction: Sendable {
         return available < threshold ? [Shortage(signal: .memory, threshold: threshold, available: available)] : []
     }
 
-    private func machineShortages(_ stats: NodeStats) -> [Shortage] {
+    /// `scale` multiplies the thresholds.
+    private func machineShortages(_ stats: NodeStats, scale: Double = 1) -> [Shortage] {
         EvictionThresholds.Signal.allCases.compactMap { signal in
             guard let amount = thresholds.amounts[signal] else { return nil }
             let (available, capacity): (Int64, Int64) =
@@ -110,7 +162,7 @@ package struct Eviction: Sendable {
                 }
             let threshold = amount.value(forCapacity: capacity)
             // Skip signals without a capacity. For example, some file systems have no fixed number of inodes.
-            guard capacity > 0, available < threshold else { return nil }
+            guard capacity > 0, Double(available) < Double(threshold) * scale else { return nil }
             return Shortage(signal: signal, threshold: threshold, available: available)
         }
     }
@@ -143,12 +195,16 @@ package struct Eviction: Sendable {
 
     static func quantity(_ bytes: Int64) -> String { Quantity(bytes, format: .binary).text }
 
-    private static func message(_ shortage: Shortage, _ pod: PodUsage) -> String {
+    private static func message(_ shortage: Shortage, _ pod: PodUsage, _ claim: ClaimUsage?) -> String {
         let resource = shortage.signal.resource
         var text =
             "The node was low on resource: \(resource). "
             + "Threshold quantity: \(self.quantity(shortage.threshold)), "
             + "available: \(self.quantity(shortage.available)). "
+        if let claim {
+            return text + "The claim \(claim.key) fills the disk: it holds \(quantity(claim.sample.used.bytes)) in "
+                + "\(claim.sample.used.inodes) files, and its size is \(quantity(claim.sizeBytes)). "
+        }
         guard resource != "inodes", resource != "pids" else { return text }
         for container in pod.containers {
             let used =

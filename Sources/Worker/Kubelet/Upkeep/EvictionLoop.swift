@@ -1,7 +1,9 @@
 // Checks every ten seconds whether pods or the node exceed their limits, and tells the kubelet's loop which pods to
-// evict. On a full disk, dead containers and unused images are removed first.
+// evict. On a full disk, dead containers and unused images are removed first, and the volumes are measured again. After
+// each check it reports the claims on the Node.
 import API
 import CRI
+import Health
 import Logging
 import NodeHost
 import PodStorage
@@ -19,7 +21,7 @@ final class EvictionLoop: Sendable {
     private let housekeeping: Housekeeping
     private let logger: Logger
     private let eviction: Mutex<Eviction>
-    private let publishedPressures = Mutex<[String]?>(nil)
+    private let published: Mutex<(pressures: [String], admittedClaims: Set<String>?)?> = Mutex(nil)
     /// Whether the last measurement has failed, so that a series of failures is logged once.
     private let isBlind = Atomic(false)
 
@@ -36,13 +38,39 @@ final class EvictionLoop: Sendable {
 
     /// The node's pressure conditions that are currently true, such as `MemoryPressure`; nil before the first
     /// measurement.
-    var pressures: [String]? { publishedPressures.withLock { $0 } }
+    var pressures: [String]? { published.withLock { $0?.pressures } }
 
     /// Runs until the task is cancelled.
     func run() async {
+        let (checks, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        // A task of its own, because evictions must not wait for the API.
+        async let reporter: Void = reportClaims(after: checks)
         while !Task.isCancelled {
             await check()
-            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
+            signal.yield()
+            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { break }
+        }
+        await reporter
+    }
+
+    private func reportClaims(after checks: AsyncStream<Void>) async {
+        var hasRecalled: Bool = false
+        for await _ in checks {
+            guard let node = executor.knownNode, let decided = published.withLock({ $0 }) else { continue }
+            if !exchange(&hasRecalled, with: true) { stats.meter.recall(OverSizeClaim.listed(in: node)) }
+            let (known, unknown) = stats.meter.claims
+            let report = ClaimReport(known: known, unknown: unknown, admitted: decided.admittedClaims ?? [])
+            guard let patch = report.patch(for: node) else { continue }
+            do throws(StatusError) {
+                let name: String = executor.configuration.nodeName
+                executor.cache(
+                    node: try await executor.client.patch(
+                        .nodes, namespace: nil, name: name, subresource: "status", type: .merge, patch))
+            } catch {
+                // The full disk may be the store's, and then only this line names the claims.
+                let over: [String] = known.filter { $0.finding(wasThreat: true) != nil }.map(\.key)
+                logger.warning("failed to report the claims above their size: \(over)", metadata: ["error": "\(error)"])
+            }
         }
     }
 
@@ -76,13 +104,15 @@ final class EvictionLoop: Sendable {
             let usage = try await stats.collect()
             isBlind.store(false, ordering: .relaxed)
             var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }
+            stats.meter.hurry(on: decision.shortDevices)
             if let shortage = decision.shortage {
                 recordWarning("EvictionThresholdMet", "Attempting to reclaim \(shortage)")
                 if decision.shouldRemoveImages, await !reclaimDisk() {
-                    decision = eviction.withLock { $0.decide(usage, mayFreeImages: false, now: Clock.steady()) }
+                    let fresh = try await stats.collectAgain()
+                    decision = eviction.withLock { $0.decide(fresh, mayFreeImages: false, now: Clock.steady()) }
                 }
             }
-            publish(decision.pressures)
+            publish(decision)
             for victim in decision.victims { evict(victim) }
         } catch {
             guard !isBlind.exchange(true, ordering: .relaxed) else { return }
@@ -90,12 +120,10 @@ final class EvictionLoop: Sendable {
         }
     }
 
-    private func publish(_ pressures: [String]) {
-        let hasChanged = publishedPressures.withLock { publishedPressures in
-            defer { publishedPressures = pressures }
-            return publishedPressures != pressures
-        }
-        if hasChanged { loop.update(pressures: pressures) }
+    private func publish(_ decision: Eviction.Decision) {
+        let old = published.withLock { exchange(&$0, with: (decision.pressures, decision.admittedClaims)) }
+        guard old?.pressures != decision.pressures || old?.admittedClaims != decision.admittedClaims else { return }
+        loop.update(pressures: decision.pressures, admittedClaims: decision.admittedClaims)
     }
 
     private func evict(_ victim: Eviction.Victim) {
