@@ -69,6 +69,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case podTrafficUnencrypted = "pod-traffic-unencrypted"
 
     case volumeLost = "volume-lost"
+    case volumeOverSize = "volume-over-size"
 
     /// What the subject of a finding names.
     package enum Area: Sendable {
@@ -93,6 +94,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority
+        case .volumeOverSize: .claim
         case .noNodeReady, .nodeDown, .nodeNotReady, .nodePressure, .nodeMissesMaster, .podNetworkUnreachable,
             .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown,
             .kubeletUnreachable, .nodeUnreported, .nodePortsClosed, .nodeStartsNoPods, .nodeReserveLow,
@@ -139,7 +141,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
             .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
-        case .podsWait, .masterReserveLow, .clusterReserveLow: false
+        case .podsWait, .masterReserveLow, .clusterReserveLow, .volumeOverSize: false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node
         }
@@ -156,7 +158,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .twoHistories, .restoredCopy, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable:
             .zero
         case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
-        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow: .seconds(2)
+        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow, .volumeOverSize: .seconds(2)
         case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
