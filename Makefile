@@ -170,11 +170,13 @@ twin: ## send the same random actions to Tern and Kubernetes, and print what dif
 	@sh Tests/Twin/run.sh --program '$(PROGRAM)' $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
 		$(addprefix --steps ,$(STEPS)) $(addprefix --mode ,$(WHAT)) $(OPTIONS)
 
-chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
+chaos: ## faults of every kind while clients work, then outages of workers, 20 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..." OUTAGES=n
 	@sh scripts/packages.sh chaos || echo "going on without faults of clocks"
 	$(call daily,--product tern)
 	$(call daily,--product chaos)
-	$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
+	PYTHONPATH=chaos python3 -B -m standing --program $(programs)/tern --outages '$(or $(OUTAGES),$(if $(FAULTS),0,8))' \
+		$(if $(filter file,$(origin SEED)),,--seed $(SEED)) -- \
+		$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
 		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
 
 chaos-check: ## plant known mistakes in a copy of the quick build: chaos must find each

@@ -17,11 +17,11 @@ def make(version: str, kind: str, name: str, **fields: object) -> Object:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": {"app": name}}, **fields}
 
 
-def path(item: Object) -> str:
+def path(item: Object, namespace: str = NAMESPACE) -> str:
     """The collection to which the object belongs."""
     group = "/api/v1" if item["apiVersion"] == "v1" else f"/apis/{item['apiVersion']}"
-    is_global = item["kind"] in ("Namespace", "APIService", "ValidatingWebhookConfiguration")
-    return f"{group}{'' if is_global else f'/namespaces/{NAMESPACE}'}/{item['kind'].lower()}s"
+    is_global = item["kind"] in ("Namespace", "PersistentVolume", "APIService", "ValidatingWebhookConfiguration")
+    return f"{group}{'' if is_global else f'/namespaces/{namespace}'}/{item['kind'].lower()}s"
 
 
 def pods(role: str, *arguments: str, cpu: str = "200m", pod: Object | None = None, **container: object) -> Object:

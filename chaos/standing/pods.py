@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from . import volumes
 from .client import Refused, fetch, observe
 from .election import Operator
 from .reports import Reporter
@@ -20,6 +21,7 @@ GROUP: str = "standing.example.com"
 WARNING: str = "seen by the webhook"
 BUSY_CPU_SECONDS: float = 2
 PROBE_PAUSE_SECONDS: float = 0.5
+WRITER_START_SECONDS: float = 3
 
 
 def ending_descriptor() -> int:
@@ -101,7 +103,29 @@ def prober(collector: str, port: str, cluster_ip: str) -> int:
     return 0
 
 
-ROLES: list[Callable[..., int]] = [web, extension, idle, operator, prober]
+def holder(collector: str, port: str) -> int:
+    """Only has files of its own."""
+    volumes.report_mark(collector, int(port), ending())
+    return 0
+
+
+def database(collector: str, port: str) -> int:
+    def route(_: str, number: Any) -> object:
+        return {"node": os.environ["NODE"], "held": volumes.store(volumes.DATA, number)}
+
+    threading.Thread(target=volumes.report_mark, args=(collector, int(port), threading.Event()), daemon=True).start()
+    Server("", PORT, route).run(ending_descriptor())
+    return 0
+
+
+def writer(collector: str, port: str) -> int:
+    """Writes for a while before it is ready. So it shows as a second writer even if the first one goes right then."""
+    threading.Thread(target=volumes.beat, daemon=True).start()
+    time.sleep(WRITER_START_SECONDS)
+    return database(collector, port)
+
+
+ROLES: list[Callable[..., int]] = [web, extension, idle, operator, prober, holder, database, writer]
 
 if __name__ == "__main__":
     sys.exit({role.__name__: role for role in ROLES}[sys.argv[1]](*sys.argv[2:]))

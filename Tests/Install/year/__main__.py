@@ -12,8 +12,10 @@ import machines
 import plan
 from api import CORE, Unanswered
 from cluster import Broken, Cluster, Law
+from Harness import Failure as HarnessFailure
 from Harness.program import exit_on_signal
 from plan import Start, Step
+from standing.data import CORE as DATA
 from steps import found, take
 
 STEPS_PER_SEED: int = 20
@@ -34,6 +36,8 @@ def save_evidence(cluster: Cluster, folder: Path) -> None:
     try:
         for path in ("/api/v1/nodes", f"{CORE}/pods", f"{CORE}/events"):
             (folder / f"{Path(path).name}.json").write_text(json.dumps(cluster.api.named(path), indent=1))
+        for path in (f"{DATA}/pods", f"{DATA}/events", f"{DATA}/persistentvolumeclaims", "/api/v1/persistentvolumes"):
+            (folder / f"data-{Path(path).name}.json").write_text(json.dumps(cluster.api.named(path), indent=1))
     except Unanswered as error:
         print(f"the objects are not saved: {error}")
 
@@ -55,14 +59,16 @@ def live(steps: list[Step], start: Start, options: argparse.Namespace) -> Failur
                 began = time.monotonic()
                 take(cluster, step)
                 print(f"  ok {len(taken)} {step} ({time.monotonic() - began:.0f} s)", flush=True)
+            print(f"  data: {cluster.data.summary()}", flush=True)
             return None
-        except (Broken, Unanswered) as error:
+        except (Broken, Unanswered, HarnessFailure) as error:
             broken = error if isinstance(error, Broken) else Broken(Law.SERVICE, str(error))
             print(f"  FAILED {plan.text(taken[-1:]) or 'the installation'}: {broken}", flush=True)
             save_evidence(cluster, folder)
             return Failure(taken, broken, cluster.commands)
         finally:
             cluster.clients.ended.set()
+            cluster.data.end()
             machines.tear_down()
 
 

@@ -9,12 +9,17 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TextIO, TypeVar
 
-from api import API, Unanswered
+from api import API, Unanswered, credentials
+from Harness import Failure
 from Harness.machines import together
 from Harness.waiting import Patience
 from load import Clients
-from machines import Machine, Result, delete, mount
+from machines import SHARED, TAG, Machine, Result, delete, mount
 from plan import MASTERS, WORKERS, Kind, Mishap, Start, Step
+from standing.client import Access
+from standing.data import DataWorkload
+from standing.history import Destruction, Restore
+from standing.invariant import Clause
 
 Value = TypeVar("Value")
 SHARED_ADDRESS: str = "10.99.0.250"
@@ -33,9 +38,9 @@ class Law(StrEnum):
 
 
 class Broken(Exception):
-    def __init__(self, law: Law, evidence: str) -> None:
+    def __init__(self, law: Law | Clause, evidence: str) -> None:
         super().__init__(f"'{law}' is broken: {evidence}")
-        self.law: Law = law
+        self.law: Law | Clause = law
 
 
 def slowness() -> float:
@@ -54,6 +59,7 @@ class Moment:
     owed: frozenset[str]
     pods_max: int
     authority: str
+    time: float
 
 
 class Cluster:
@@ -67,12 +73,15 @@ class Cluster:
         self.addresses: list[int] = list(range(1, 250))
         self.desk: str = "m1"  # the master whose kubeconfig the clients have
         self.clients: Clients = Clients(lambda: API(self[self.desk], SHARED_ADDRESS, seconds=3 * slowness()))
+        self.data: DataWorkload = DataWorkload(self.access, f"/run/netns/{TAG}", Path(log.name).with_name("data.log"))
         self.backups: list[tuple[str, Moment]] = []
         self.snapshot: Moment | None = None  # the last one, while members, addresses and keys are the same
+        self.snapshot_times: dict[Path, float] = {}
         self.pods_max: int = 110
         self.has_settings: bool = False
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
         self.has_turn: bool = True  # releases without it lack `tern reboot` too
+        self.restore_consent: str = " --yes"
         self.reboots: list[str] = []  # the machines that have rebooted in this step
         self.excused: str = ""  # a master that has lost its power so recently that planned work cannot know
 
@@ -83,19 +92,36 @@ class Cluster:
     def api(self) -> API:
         return API(self[self.desk], self[self.desk].address, seconds=70)
 
+    def access(self) -> Access:
+        try:
+            return Access(SHARED_ADDRESS, 6443, credentials((self[self.desk].root / "etc/tern/kubeconfig").read_text()))
+        except Failure as error:
+            raise ValueError(f"the kubeconfig of {self.desk} is being written") from error
+
     def others(self, name: str) -> list[Machine]:
         return [self[each] for each in MASTERS if each != name]
 
     def learn_abilities(self) -> None:
         """Asks the installed program what its release can do."""
-        self.has_generations = "--original-is-gone" in self["m1"].run("tern restore --help").output
+        restore = self["m1"].run("tern restore --help").output
+        self.has_generations = "--original-is-gone" in restore
+        self.restore_consent = " --yes" if "--yes" in restore else ""
         self.has_turn = "resume" in self["m1"].run("tern turn --help").output
 
     def moment(self) -> Moment:
-        return Moment(self.clients.owed, self.pods_max, (self[self.desk].root / "var/lib/tern/pki/ca.crt").read_text())
+        authority = (self[self.desk].root / "var/lib/tern/pki/ca.crt").read_text()
+        return Moment(self.clients.owed, self.pods_max, authority, time.time())
+
+    def go_back(self, moment: Moment) -> None:
+        """For a loss that was announced. No master may serve meanwhile."""
+        self.clients.go_back(moment.owed)
+        self.data.tell(Restore(moment.time))
+        self.pods_max = moment.pods_max
 
     def record(self, line: str) -> None:
         print(time.strftime("%T"), line, file=self.log, flush=True)
+        if line.startswith("#"):
+            self.data.note(line)
         if self.commands[-1:] != [line]:
             self.commands.append(line)
 
@@ -114,6 +140,8 @@ class Cluster:
         if not result.ok and (request := re.search(r"run 'kubectl delete csr (\S+)' first", result.output)):
             self.delete(f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{request[1]}")
             result = self.attempt(machine, command)
+        if not result.ok and "tern remove" in command and "--accept-data-loss" in result.output:
+            result = self.attempt(machine, f"{command} --accept-data-loss")
         if not result.ok and not (done and re.search(done, result.output)):
             raise Broken(Law.MANUAL, f"on {machine}, {command}:\n{result.output}")
         return result.output
@@ -162,6 +190,9 @@ class Cluster:
 
     def discard(self, machines: list[Machine]) -> None:
         self.power_off(machines)
+        for machine in machines:
+            if machine is self.machines.get(machine.name):
+                self.data.tell(Destruction(time.time(), machine.name))
         delete(*(path for machine in machines for path in (machine.root, machine.disk, *machine.snapshots)))
 
     def invitation(self, as_master: bool) -> str:
@@ -177,8 +208,11 @@ class Cluster:
         # On a master without a worker, a command with --worker is no mistake: it adds one.
         is_wrong = "--identity-key" in join and (self.desk in WORKERS or name not in WORKERS)
         self.fumble(self[name], join, 10, self[self.desk] if is_wrong else None)
-        if name in WORKERS:
-            eventually(lambda: self.run(self[name], "tern image load /shared/hello.tar"))
+        for archive in sorted(SHARED.glob("*.tar")) if name in WORKERS else []:
+            self.load_image(name, archive.name)
+
+    def load_image(self, name: str, archive: str) -> None:
+        eventually(lambda: self.run(self[name], f"tern image load /shared/{archive}"))
 
     def delete(self, path: str) -> None:
         self.record(f"kubectl delete --raw '{path}'")

@@ -27,6 +27,7 @@ def host(script: str, *arguments: object) -> str:
 
 WORK: Path = Path(host('echo "$work"'))
 TAG: str = host('echo "$tag"')
+SWITCH_ADDRESS: str = host('echo "$client"')
 SHARED: Path = WORK / "shared"
 LAYERS: list[Path] = []  # what a new disk has, with the newest package first
 

@@ -27,14 +27,18 @@ class Kind(StrEnum):
     ROLLBACK = auto()
     CLONE = auto()
     POWER = auto()
+    CABLE = auto()
+    STALL = auto()
+    UNDELETE = auto()
     REBOOT = auto()
+    BUDGET = auto()
     RIVALS = auto()
     HANGUP = auto()
     ORPHAN = auto()
 
     @property
     def needs_turn(self) -> bool:
-        return self in (Kind.REBOOT, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN)
+        return self in (Kind.REBOOT, Kind.BUDGET, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN)
 
     @property
     def is_planned(self) -> bool:
@@ -44,11 +48,17 @@ class Kind(StrEnum):
     @property
     def targets(self) -> tuple[str, ...]:
         anywhere = (Kind.REPLACE, Kind.REMOVE, Kind.ADDRESS, Kind.ROLLBACK, Kind.CLONE, Kind.POWER)
-        return NAMES if self in anywhere else MASTERS
+        return NAMES if self in anywhere else WORKERS if self in (Kind.CABLE, Kind.STALL) else MASTERS
 
     @property
     def weight(self) -> int:
-        return {Kind.DEPLOY: 6, Kind.BACKUP: 4, Kind.RESTORE: 4, Kind.KEYS: 1, Kind.REBUILD: 1}.get(self, 2)
+        often = {Kind.DEPLOY: 6, Kind.BACKUP: 4, Kind.RESTORE: 4, Kind.CABLE: 4, Kind.POWER: 3, Kind.STALL: 3}
+        return 1 if self in (Kind.KEYS, Kind.REBUILD, Kind.BUDGET) else often.get(self, 2)
+
+    @property
+    def has_mishaps(self) -> bool:
+        plain = (Kind.DEPLOY, Kind.SNAPSHOT, Kind.CABLE, Kind.STALL, Kind.BUDGET, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN)
+        return self not in plain
 
 
 class Start(StrEnum):
@@ -71,7 +81,7 @@ class Step:
 
     kind: Kind
     name: str = "m1"
-    choice: int = 0  # which backup or variant, and the moment of an interruption
+    choice: int = 0  # which backup or variant, the moment of an interruption, and the length of an outage
     mishap: Mishap = Mishap.NONE
 
     def __str__(self) -> str:
@@ -99,7 +109,7 @@ def generate(seed: int, count: int) -> list[Step]:
     for _ in range(count):
         kind = dice.choices(list(Kind), [each.weight for each in Kind])[0]
         mishap = dice.choices(list(Mishap), [3, 2, 1, 1])[0]
-        if kind in (Kind.DEPLOY, Kind.SNAPSHOT, Kind.RIVALS, Kind.HANGUP, Kind.ORPHAN):
+        if not kind.has_mishaps:
             mishap = Mishap.NONE
         steps.append(Step(kind, dice.choice(kind.targets), dice.randrange(100), mishap))
     return steps

@@ -1,5 +1,6 @@
 """The steps whose work holds the cluster's turn (decision 0080): alone, beside a rival, and without its operator."""
 
+import functools
 import hashlib
 import re
 import threading
@@ -7,11 +8,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from cluster import Cluster, Law, eventually
+import data
+from cluster import Cluster, Law, eventually, slowness
 from Harness.machines import together
 from laws import build_of, is_named, refuses_external_addresses, require, turn_is_free, verdict_has
 from machines import LAYERS, SHARED, WORK, Machine, add_package, host
 from plan import MASTERS, NAMES, WORKERS, Mishap, Step
+from standing.applications import NAMESPACE
+from standing.history import UNAVAILABLE_MAX, Drain, Group
 
 KEYS: tuple[str, ...] = ("cluster", "store", "service-accounts", "front-proxy")
 # A command may give way to a rival with one of these reasons.
@@ -140,6 +144,8 @@ def reboot_work(cluster: Cluster, names: tuple[str, ...]) -> Work:
         found = sorted(set(cluster.reboots) if is_repeated else cluster.reboots)
         require(found == sorted(wanted), Law.MANUAL, f"{found} have rebooted, not {wanted}")
 
+    for name in names:
+        cluster.data.tell(Drain(name))
     command = f"tern reboot {'--all' if names == NAMES else ' '.join(names)} --yes"
     return Work(command, "moving*|rebooting*", lambda _: have_rebooted(names), lambda: have_rebooted(()))
 
@@ -193,6 +199,34 @@ def reboot(cluster: Cluster, step: Step) -> None:
         else:
             cluster.fumble(master, work.command, 20, cluster["w1"])
         work.conclude(master)
+
+
+def set_budgets(cluster: Cluster, unavailable_max: int) -> None:
+    def is_current(path: str) -> None:
+        item = cluster.api.call("GET", path)
+        is_seen = item["status"].get("observedGeneration") == item["metadata"]["generation"]
+        require(is_seen, Law.SERVICE, f"{path} has an old status")
+
+    cluster.record(f"# the disruption budgets get maxUnavailable: {unavailable_max}")
+    for group in (each for each in Group if each.has_budget):
+        path = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/{group}"
+        cluster.data.call("PATCH", path, {"spec": {"maxUnavailable": unavailable_max}})
+        eventually(functools.partial(is_current, path))
+
+
+def budget(cluster: Cluster, step: Step) -> None:
+    """Budgets forbid every eviction, so the reboot of a node with such a replica must stop."""
+    nodes = sorted({pod.node for pod in cluster.data.checker.look.pods if pod.group.has_budget})
+    node = nodes[step.choice % len(nodes)]
+    master = next(each for each in operators(cluster, step) if each.name != node)
+    set_budgets(cluster, 0)
+    cluster.data.tell(Drain(node, unavailable_max=0))
+    with firmware(cluster):
+        result = cluster.attempt(master, f"tern reboot {node} --yes --timeout {30 * slowness():.0f}s")
+    data.settle(cluster)
+    is_refused = not result.ok and not cluster.reboots and "budget" in result.output
+    require(is_refused, Law.MANUAL, f"the budget has not stopped the reboot of {node}:\n{result.output}")
+    set_budgets(cluster, UNAVAILABLE_MAX)
 
 
 def rivals(cluster: Cluster, step: Step) -> None:

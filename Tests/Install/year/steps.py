@@ -1,11 +1,14 @@
 """What the operator does in each step, by the manual and by what the commands print."""
 
 import re
+import time
 from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 
+import data
 import load
+import outages
 import planned
 from api import API, CORE
 from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
@@ -13,6 +16,7 @@ from Harness.machines import together
 from laws import is_named, one_master_at_a_time, require, setting_holds, settle, turn_is_free
 from machines import SHARED, WORK, Machine, add_package, clear_packets, copy_disk, host, watch_switch
 from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Start, Step
+from standing.history import Acceptance, Destruction, Drain, Group, Removal
 
 STORE: str = "/var/lib/tern/store"
 
@@ -50,6 +54,7 @@ def found(cluster: Cluster, package: Path) -> None:
     cluster.record("# the Deployment web, the fenced StatefulSet db, a writing client and an informer start")
     eventually(lambda: load.deploy(cluster.api))
     cluster.clients.start()
+    data.start(cluster)
     settle(cluster)
     backup(cluster, Step(Kind.BACKUP))
     snapshot(cluster, Step(Kind.SNAPSHOT))
@@ -69,6 +74,7 @@ def take(cluster: Cluster, step: Step) -> None:
     with one_master_at_a_time(cluster) if is_watched else nullcontext():
         ACTIONS[step.kind](cluster, step)
     settle(cluster)
+    data.settle(cluster)
     count = clear_packets()
     if cluster.start is Start.ENCRYPTED:
         require(count == 0, Law.SECRECY, f"the switch has seen {count} packets in clear text")
@@ -84,11 +90,13 @@ def take(cluster: Cluster, step: Step) -> None:
 
 
 def deploy(cluster: Cluster, step: Step) -> None:
-    """All pods are replaced, the database moves, and so does the leadership."""
+    """The pods are replaced, those with data only at times. The fenced one moves, and so does the leadership."""
     eventually(lambda: cluster.run(cluster[step.name], f"tern member transfer {step.name}"))
     home = eventually(lambda: cluster.api.call("GET", f"{CORE}/pods/db-0"))["spec"]["nodeName"]
     cluster.patch_node(home, {"spec": {"unschedulable": True}}, f"kubectl cordon {home}")
     cluster.delete(f"{CORE}/pods")
+    if step.choice % 2:
+        data.replace_pods(cluster)
 
     def has_moved() -> None:
         node = cluster.api.call("GET", f"{CORE}/pods/db-0")["spec"].get("nodeName", home)
@@ -131,7 +139,7 @@ def regather(cluster: Cluster, name: str) -> None:
 def restore(cluster: Cluster, step: Step) -> None:
     """On one of the masters, or for a rebuild on a new machine after the loss of all three."""
     (file, moment), before = chosen_backup(cluster, step), cluster.moment()
-    command = f"tern restore {file}"
+    command = f"tern restore {file}{cluster.restore_consent}"
     if step.mishap is Mishap.MISPLACED:
         cluster.attempt(cluster.others(step.name)[0], command)
     if step.kind is Kind.REBUILD:
@@ -140,12 +148,11 @@ def restore(cluster: Cluster, step: Step) -> None:
         command += f" --name {step.name}" + (" --original-is-gone" if cluster.has_generations else "")
     else:
         stop_masters(cluster, [cluster[name] for name in MASTERS])
-    cluster.clients.go_back(moment.owed)
-    cluster.pods_max = moment.pods_max
+    cluster.go_back(moment)
     master = cluster[step.name]
     said = cluster.fumble(master, command, 2, None, done="a master runs on")
     if "This is a copy" in said:
-        said += eventually(lambda: cluster.run(master, "tern restore --original-is-gone"), 30)
+        said += eventually(lambda: cluster.run(master, f"tern restore --original-is-gone{cluster.restore_consent}"), 30)
     workers = [cluster[name] for name in WORKERS if has_worker(cluster[name])]
     for line in dict.fromkeys(re.findall(r"^  ((?:sed|systemctl) .*)", said, re.MULTILINE)):
         for worker in workers:
@@ -191,7 +198,8 @@ def trial(cluster: Cluster, step: Step) -> None:
     if cluster.has_generations:
         cluster.fumble(cluster[step.name], f"tern restore {file} --rehearse", 1, cluster["w1"])
     spare = cluster.new_machine("spare")
-    cluster.fumble(spare, f"tern restore {file} --name {step.name}", 2, cluster[step.name], done="a master runs on")
+    command = f"tern restore {file} --name {step.name}{cluster.restore_consent}"
+    cluster.fumble(spare, command, 2, cluster[step.name], done="a master runs on")
     cluster.run(spare, "tern init")
     copy = API(spare, seconds=60)
     require(moment.owed <= copy.named(load.ENTRIES).keys(), Law.WRITES, f"{file} lacks writes")
@@ -237,6 +245,8 @@ def remove(cluster: Cluster, step: Step) -> None:
     machine, desk = cluster[step.name], cluster.others(step.name)[0]
     cluster.desk = desk.name
     command, done = f"tern remove {step.name} --yes", "has no machine|run this on one"
+    cluster.data.tell(Removal(step.name))
+    cluster.data.tell(Drain(step.name))
     if not cluster.has_generations:
         remove_by_hand(cluster, step.name)
     elif step.choice % 3 == 2:
@@ -279,21 +289,17 @@ def snapshot(cluster: Cluster, _: Step) -> None:
     cluster.snapshot = cluster.moment()
     for machine in cluster.machines.values():
         machine.snapshots.append(WORK / f"{machine.label}-snapshot-{len(machine.snapshots)}")
+        cluster.snapshot_times[machine.snapshots[-1]] = time.time()
     together(lambda machine: machine.save_disk(machine.snapshots[-1]), cluster.machines.values())
 
 
 def put_back(cluster: Cluster, machine: Machine, choice: int) -> None:
+    """Nothing on a disk shows that it is older, so the operator's act accepts the loss of the later writes."""
     index = choice % len(machine.snapshots)
+    cluster.data.tell(Destruction(time.time(), machine.name, after=cluster.snapshot_times[machine.snapshots[index]]))
+    cluster.data.tell(Acceptance(time.time(), Group.DATABASE))
     cluster.record(f"# {machine} gets the disk of its snapshot {index}, and the present package")
     machine.insert_disk(machine.snapshots[index])
-
-
-def start(cluster: Cluster, machines: list[Machine]) -> None:
-    """With a mishap, the power fails again while they start."""
-    cluster.boot(machines)
-    if cluster.step.mishap in (Mishap.INTERRUPTED, Mishap.REPEATED):
-        cluster.power_off(machines)
-        cluster.boot(machines)
 
 
 def rollback(cluster: Cluster, step: Step) -> None:
@@ -307,7 +313,7 @@ def rollback(cluster: Cluster, step: Step) -> None:
         cluster.desk = cluster.others(step.name)[0].name
         cluster.power_off([machine])
         put_back(cluster, machine, step.choice // 2)
-        start(cluster, [machine])
+        outages.start(cluster, [machine])
         return
     assert cluster.snapshot
     # An earlier release cannot notice a new history that has overtaken the old one (decision 0069).
@@ -316,10 +322,10 @@ def rollback(cluster: Cluster, step: Step) -> None:
         eventually(cluster.clients.write)
     back = cluster.others(step.name)
     cluster.power_off([cluster[name] for name in MASTERS])
-    cluster.clients.go_back(cluster.snapshot.owed)
-    cluster.desk, cluster.pods_max = back[0].name, cluster.snapshot.pods_max
+    cluster.go_back(cluster.snapshot)
+    cluster.desk = back[0].name
     together(lambda each: put_back(cluster, each, -1), back)
-    start(cluster, back)
+    outages.start(cluster, back)
     eventually(cluster.clients.write)
     if step.name in MASTERS:
         cluster.boot([machine])
@@ -348,16 +354,6 @@ def clone(cluster: Cluster, step: Step) -> None:
     erase(cluster, twin, step.name)
 
 
-def power(cluster: Cluster, step: Step) -> None:
-    """One machine, all but one, or all lose their power."""
-    names = ([step.name], [name for name in NAMES if name != step.name], list(NAMES))[step.choice % 3]
-    machines = [cluster[name] for name in names]
-    cluster.power_off(machines)
-    if len(machines) == 1:
-        eventually(cluster.clients.write)
-    start(cluster, machines)
-
-
 ACTIONS: dict[Kind, Callable[[Cluster, Step], None]] = {
     Kind.DEPLOY: deploy,
     Kind.BACKUP: backup,
@@ -374,8 +370,12 @@ ACTIONS: dict[Kind, Callable[[Cluster, Step], None]] = {
     Kind.SNAPSHOT: snapshot,
     Kind.ROLLBACK: rollback,
     Kind.CLONE: clone,
-    Kind.POWER: power,
+    Kind.POWER: outages.power,
+    Kind.CABLE: outages.cable,
+    Kind.STALL: outages.stall,
+    Kind.UNDELETE: data.undelete,
     Kind.REBOOT: planned.reboot,
+    Kind.BUDGET: planned.budget,
     Kind.RIVALS: planned.rivals,
     Kind.HANGUP: planned.hangup,
     Kind.ORPHAN: planned.orphan,

@@ -1,0 +1,86 @@
+"""The applications with data (chaos/standing), and what the operator does for them after each step."""
+
+import json
+import re
+import time
+
+from api import API, VERDICT, Object, Unanswered
+from cluster import Broken, Cluster, Law, eventually, slowness
+from Harness import Failure
+from Harness.machines import together
+from laws import require
+from machines import SHARED, SWITCH_ADDRESS
+from plan import WORKERS, Step
+from standing import image
+from standing.applications import NAMESPACE
+from standing.data import CORE
+from standing.history import Acceptance, Deletion, Destruction, Group
+
+# An original that does not become ready keeps its replacement waiting for 3 minutes.
+SETTLE_SECONDS: int = 240
+
+
+def start(cluster: Cluster) -> None:
+    cluster.record("# the applications with data start, and their client")
+    image.write(SHARED / "standing.tar")
+    together(lambda name: cluster.load_image(name, "standing.tar"), WORKERS)
+    cluster.data.start(SWITCH_ADDRESS, SHARED / "data", "/shared/data")
+    settle(cluster)
+
+
+def settle(cluster: Cluster) -> None:
+    """Returns when every pod has shown its files, and each claim has taken a write."""
+    lost: dict[str, Object] = {}
+    try:
+        breaches = cluster.data.settle(SETTLE_SECONDS * slowness(), lambda: tend(cluster, lost))
+    except Failure as error:
+        raise Broken(Law.SERVICE, f"{error}{f'; the verdict has said {json.dumps(lost)}' if lost else ''}") from error
+    if breaches:
+        raise Broken(breaches[0].clause, "\n  and ".join([breaches[0].evidence, *map(str, breaches[1:])]))
+
+
+def tend(cluster: Cluster, lost: dict[str, Object]) -> None:
+    """Accepts the loss of a volume that the verdict reports, but only if this step has destroyed its node's disk."""
+    destroyed = {each.node for each in cluster.data.checker.causes if isinstance(each, Destruction)}
+    api = API(cluster[cluster.desk])
+    try:
+        verdict, claims = api.call("GET", VERDICT), api.named(f"{CORE}/persistentvolumeclaims")
+    except (Unanswered, json.JSONDecodeError):
+        return  # The wait goes on, and fails if no answer comes.
+    for finding in (each for each in verdict.get("findings", []) if each["name"] == "volume-lost"):
+        for name in claims.keys() & set(re.findall(rf"{NAMESPACE}/([\w-]+)", json.dumps(finding))):
+            node = claims[name]["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
+            if node in destroyed and name not in lost:
+                accept_loss(cluster, name)
+            lost[name] = finding
+
+
+def accept_loss(cluster: Cluster, claim: str) -> None:
+    def has_event() -> None:
+        messages = [event.get("message", "") for event in cluster.api.named(f"{CORE}/events").values()]
+        require(any(f"{NAMESPACE}/{claim}" in each for each in messages), Law.MANUAL, f"no event names {claim} as lost")
+
+    if claim == Group.DATABASE:
+        eventually(has_event, 30)
+        cluster.data.tell(Acceptance(time.time(), Group.DATABASE))
+    command = f"tern volume accept-loss {NAMESPACE}/{claim} --yes"
+    # An ephemeral claim may have gone with its pod meanwhile.
+    cluster.run(cluster[cluster.desk], command, done="" if claim == Group.DATABASE else "not found")
+
+
+def replace_pods(cluster: Cluster) -> None:
+    for group in Group:
+        cluster.data.tell(Deletion(group))
+    cluster.delete(f"{CORE}/pods")
+
+
+def undelete(cluster: Cluster, step: Step) -> None:
+    """A user deletes the database with its claim, as `helm uninstall` does, and wants it back some seconds later."""
+    before = time.strftime("%FT%TZ", time.gmtime(time.time() - 1))
+    cluster.data.tell(Deletion(Group.DATABASE))
+    objects = f"statefulset/{Group.DATABASE} persistentvolumeclaim/{Group.DATABASE} -n {NAMESPACE}"
+    cluster.record(f"kubectl delete {objects}")
+    cluster.data.delete(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/{Group.DATABASE}")
+    cluster.data.delete(f"{CORE}/persistentvolumeclaims/{Group.DATABASE}")
+    time.sleep(step.choice % 20)
+    cluster.fumble(cluster[step.name], f"tern undelete {objects} --at {before}", 2, cluster["w1"])
