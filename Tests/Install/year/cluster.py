@@ -80,8 +80,8 @@ class Cluster:
         self.pods_max: int = 110
         self.has_settings: bool = False
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
+        self.yes: str = " --yes"  # empty for a release whose commands lack the flag
         self.has_turn: bool = True  # releases without it lack `tern reboot` too
-        self.restore_consent: str = " --yes"
         self.reboots: list[str] = []  # the machines that have rebooted in this step
         self.excused: str = ""  # a master that has lost its power so recently that planned work cannot know
 
@@ -103,9 +103,8 @@ class Cluster:
 
     def learn_abilities(self) -> None:
         """Asks the installed program what its release can do."""
-        restore = self["m1"].run("tern restore --help").output
-        self.has_generations = "--original-is-gone" in restore
-        self.restore_consent = " --yes" if "--yes" in restore else ""
+        self.has_generations = "--original-is-gone" in self["m1"].run("tern restore --help").output
+        self.yes = " --yes" if "--yes" in self["m1"].run("tern restore --help").output else ""
         self.has_turn = "resume" in self["m1"].run("tern turn --help").output
 
     def moment(self) -> Moment:
@@ -140,8 +139,6 @@ class Cluster:
         if not result.ok and (request := re.search(r"run 'kubectl delete csr (\S+)' first", result.output)):
             self.delete(f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{request[1]}")
             result = self.attempt(machine, command)
-        if not result.ok and "tern remove" in command and "--accept-data-loss" in result.output:
-            result = self.attempt(machine, f"{command} --accept-data-loss")
         if not result.ok and not (done and re.search(done, result.output)):
             raise Broken(Law.MANUAL, f"on {machine}, {command}:\n{result.output}")
         return result.output
@@ -227,9 +224,9 @@ class Cluster:
         self.discard([self[name]])
         self.provide([name])
         if self.has_generations:
-            join = join_command(eventually(lambda: self.run(self[self.desk], f"tern replace {name}")))
+            join = join_command(eventually(lambda: self.run(self[self.desk], f"echo yes | tern replace {name}")))
         elif name in MASTERS:
-            join = f"{self.invitation(True)} --name {name} --replace"
+            join = f"{self.invitation(True)} --name {name} --replace{self.yes}"
         else:
             self.delete(f"/api/v1/nodes/{name}")
             join = self.invitation(False)

@@ -1,7 +1,6 @@
 """The applications with data (chaos/standing), and what the operator does for them after each step."""
 
 import json
-import re
 import time
 
 from api import API, VERDICT, Object, Unanswered
@@ -14,7 +13,7 @@ from plan import WORKERS, Step
 from standing import image
 from standing.applications import NAMESPACE
 from standing.data import CORE
-from standing.history import Acceptance, Deletion, Destruction, Group
+from standing.history import Acceptance, Deletion, Destruction, Group, Restore
 
 # An original that does not become ready keeps its replacement waiting for 3 minutes.
 SETTLE_SECONDS: int = 240
@@ -40,19 +39,26 @@ def settle(cluster: Cluster) -> None:
 
 
 def tend(cluster: Cluster, lost: dict[str, Object]) -> None:
-    """Accepts the loss of a volume that the verdict reports, but only if this step has destroyed its node's disk."""
-    destroyed = {each.node for each in cluster.data.checker.causes if isinstance(each, Destruction)}
+    """Acts once on each volume that the verdict calls lost, but only if the operator's own step explains the loss."""
+    causes = cluster.data.checker.causes
+    destroyed = {each.node for each in causes if isinstance(each, Destruction)}
     api = API(cluster[cluster.desk])
     try:
         verdict, claims = api.call("GET", VERDICT), api.named(f"{CORE}/persistentvolumeclaims")
     except (Unanswered, json.JSONDecodeError):
         return  # The wait goes on, and fails if no answer comes.
     for finding in (each for each in verdict.get("findings", []) if each["name"] == "volume-lost"):
-        for name in claims.keys() & set(re.findall(rf"{NAMESPACE}/([\w-]+)", json.dumps(finding))):
-            node = claims[name]["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
-            if node in destroyed and name not in lost:
-                accept_loss(cluster, name)
-            lost[name] = finding
+        name = finding["subject"].removeprefix(f"{NAMESPACE}/")
+        if name in lost or name not in claims:
+            continue
+        lost[name], metadata = finding, claims[name]["metadata"]
+        owner = next((each["name"] for each in metadata.get("ownerReferences", [])), None)
+        if metadata.get("annotations", {}).get("volume.kubernetes.io/selected-node") in destroyed:
+            accept_loss(cluster, name)
+        elif owner and any(isinstance(each, Restore) for each in causes):
+            # A backup brings back a pod whose ephemeral volume has ended. The checker objects if the pod never went.
+            cluster.record(f"kubectl delete pod {owner} -n {NAMESPACE}")
+            cluster.data.call("DELETE", f"{CORE}/pods/{owner}", done=404)
 
 
 def accept_loss(cluster: Cluster, claim: str) -> None:
@@ -63,9 +69,9 @@ def accept_loss(cluster: Cluster, claim: str) -> None:
     if claim == Group.DATABASE:
         eventually(has_event, 30)
         cluster.data.tell(Acceptance(time.time(), Group.DATABASE))
-    command = f"tern volume accept-loss {NAMESPACE}/{claim} --yes"
     # An ephemeral claim may have gone with its pod meanwhile.
-    cluster.run(cluster[cluster.desk], command, done="" if claim == Group.DATABASE else "not found")
+    done = "" if claim == Group.DATABASE else "there is no claim|is being deleted"
+    cluster.run(cluster[cluster.desk], f"tern volume accept-loss {NAMESPACE}/{claim} --yes", done)
 
 
 def replace_pods(cluster: Cluster) -> None:

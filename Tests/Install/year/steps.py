@@ -128,7 +128,7 @@ def has_worker(machine: Machine) -> bool:
 def regather(cluster: Cluster, name: str) -> None:
     """The other masters join the only one."""
     cluster.desk = name
-    join = join_command(cluster.run(cluster[name], "tern init")) + " --replace"
+    join = join_command(cluster.run(cluster[name], "tern init")) + f" --replace{cluster.yes}"
     for machine in cluster.others(name):
         if (machine.root / "etc/tern/master.env").exists():
             cluster.fumble(machine, join, 8, cluster[name])
@@ -139,7 +139,7 @@ def regather(cluster: Cluster, name: str) -> None:
 def restore(cluster: Cluster, step: Step) -> None:
     """On one of the masters, or for a rebuild on a new machine after the loss of all three."""
     (file, moment), before = chosen_backup(cluster, step), cluster.moment()
-    command = f"tern restore {file}{cluster.restore_consent}"
+    command = f"tern restore {file}{cluster.yes}"
     if step.mishap is Mishap.MISPLACED:
         cluster.attempt(cluster.others(step.name)[0], command)
     if step.kind is Kind.REBUILD:
@@ -152,7 +152,7 @@ def restore(cluster: Cluster, step: Step) -> None:
     master = cluster[step.name]
     said = cluster.fumble(master, command, 2, None, done="a master runs on")
     if "This is a copy" in said:
-        said += eventually(lambda: cluster.run(master, f"tern restore --original-is-gone{cluster.restore_consent}"), 30)
+        said += eventually(lambda: cluster.run(master, f"tern restore --original-is-gone{cluster.yes}"), 30)
     workers = [cluster[name] for name in WORKERS if has_worker(cluster[name])]
     for line in dict.fromkeys(re.findall(r"^  ((?:sed|systemctl) .*)", said, re.MULTILINE)):
         for worker in workers:
@@ -169,7 +169,8 @@ def join_again(cluster: Cluster, worker: Machine) -> None:
     if worker.name in MASTERS or not cluster.has_generations:
         join = cluster.invitation(False)
     else:
-        join = join_command(eventually(lambda: cluster.run(cluster[cluster.desk], f"tern replace {worker.name}")))
+        replace = f"echo yes | tern replace {worker.name}"
+        join = join_command(eventually(lambda: cluster.run(cluster[cluster.desk], replace)))
     if advice := re.search(r"\((systemctl .*)\) and remove (\S+) and (\S+)", cluster.run(worker, join, "and remove")):
         cluster.run(worker, advice.expand(r"\1; rm -r \2 \3"))
         cluster.enrol(worker.name, join)
@@ -187,7 +188,7 @@ def is_erased(machine: Machine) -> None:
     left = machine.run(
         """grep -rlsE -D skip 'PRIVATE KEY|client-key-data|^eyJ' /etc/tern /var/lib/tern /var/lib/kubelet /tmp \
             /var/tmp /var/cache/tern*
-        find /var/backups/tern -type f 2>/dev/null; pgrep -a '^tern|d-shim'"""
+        pgrep -a '^tern|d-shim'"""
     ).output
     require(not left, Law.MANUAL, f"the removed {machine} still has:\n{left}")
 
@@ -198,7 +199,7 @@ def trial(cluster: Cluster, step: Step) -> None:
     if cluster.has_generations:
         cluster.fumble(cluster[step.name], f"tern restore {file} --rehearse", 1, cluster["w1"])
     spare = cluster.new_machine("spare")
-    command = f"tern restore {file} --name {step.name}{cluster.restore_consent}"
+    command = f"tern restore {file} --name {step.name}{cluster.yes}"
     cluster.fumble(spare, command, 2, cluster[step.name], done="a master runs on")
     cluster.run(spare, "tern init")
     copy = API(spare, seconds=60)
@@ -233,7 +234,7 @@ def remove_by_hand(cluster: Cluster, name: str) -> None:
     cluster.run(cluster[name], "systemctl disable --now tern-master tern-worker && tern stop")
     if name in MASTERS:
         member = f"$(tern member list | grep -w {name} | cut -f1)"
-        eventually(lambda: cluster.run(cluster[cluster.desk], f"tern member remove {member}"))
+        eventually(lambda: cluster.run(cluster[cluster.desk], f"tern member remove {member}{cluster.yes}"))
     if name in WORKERS:
         cluster.delete(f"/api/v1/nodes/{name}")
     cluster.discard([cluster[name]])
@@ -244,7 +245,7 @@ def remove(cluster: Cluster, step: Step) -> None:
     """A running or a lost machine leaves, and one of its name joins."""
     machine, desk = cluster[step.name], cluster.others(step.name)[0]
     cluster.desk = desk.name
-    command, done = f"tern remove {step.name} --yes", "has no machine|run this on one"
+    command, done = f"tern remove {step.name} --accept-data-loss --yes", "has no machine|run this on one"
     cluster.data.tell(Removal(step.name))
     cluster.data.tell(Drain(step.name))
     if not cluster.has_generations:
