@@ -69,8 +69,8 @@ def accept_loss(cluster: Cluster, claim: str) -> None:
     if claim == Group.DATABASE:
         eventually(has_event, 30)
         cluster.data.tell(Acceptance(time.time(), Group.DATABASE))
-    # An ephemeral claim may have gone with its pod meanwhile.
-    done = "" if claim == Group.DATABASE else "there is no claim|is being deleted"
+    # Since the verdict, the files of a snapshot may have been taken, or an ephemeral claim may have gone with its pod.
+    done = "no pod has found the data|there is no claim|is being deleted"
     cluster.run(cluster[cluster.desk], f"tern volume accept-loss {NAMESPACE}/{claim} --yes", done)
 
 
