@@ -133,7 +133,7 @@ def restore_on_one(lab: Lab) -> None:
     restored.sh("tern config set masters -- --event-ttl 2h; rm -rf /var/tmp/saved; tern backup /var/tmp/saved")
     for machine in lab.machines:
         machine.sh("systemctl stop tern-master")
-    restored.sh("tern restore /var/tmp/saved/*.gz; tern init")
+    restored.sh("tern restore /var/tmp/saved/*.gz --yes; tern init")
     said = adopt(restored, "revert", "has joined|serves the cluster")
     assert "cp1 has joined" in said and "flags of 'tern config' end" in said, said
     assert "middle of a swap" in restored.sh("! tern doctor")

@@ -39,7 +39,7 @@ def adopt(
     lines = []
     with (
         subprocess.Popen(
-            machine.command("tern", "adopt", *command.split()),
+            machine.command("tern", "adopt", *re.sub(r"^(run|revert)\b", r"\1 --yes", command).split()),
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -73,7 +73,7 @@ def everywhere(lab: Lab, command: str) -> None:
 
 
 def refuses(machine: Machine, command: str, reason: str) -> None:
-    output = machine.sh(f"! tern adopt {command} 2>&1")
+    output = machine.sh(f"! echo yes | tern adopt {command} 2>&1")
     assert reason in output, output
 
 
@@ -261,7 +261,7 @@ def restore(lab: Lab) -> None:
         lambda: len(kubeadm.get(first, "-n kube-system pods -l tier=control-plane")["items"]) == 4 * len(lab.machines),
     )
     etcdctl(first, "snapshot save /var/tmp/etcd.db")
-    command = "tern restore /var/tmp/etcd.db --kubeadm-pki /etc/kubernetes/pki"
+    command = "tern restore /var/tmp/etcd.db --kubeadm-pki /etc/kubernetes/pki --yes"
     assert "manifests away" in first.sh(f"! {command} 2>&1")
     with undisturbed(lab, keeps_writes=False):
         for machine in lab.machines:

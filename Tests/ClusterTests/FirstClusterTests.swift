@@ -111,7 +111,7 @@ struct FirstClusterTests {
             let moved = Shell.run("cd \(user.folder); mkdir new; cp -a .tern new; cd new; ../tern up")
             #expect(moved.contains("was made in \(user.folder),"), "\(moved)")
             try user.tern("up")
-            #expect(Shell.run("cd \(user.folder); cp -a .tern/run new/.tern; cd new; ../tern down --remove") == "")
+            #expect(Shell.run("cd \(user.folder); cp -a .tern/run new/.tern; cd new; ../tern down --remove -y") == "")
             try await eventually("both writes") {
                 do {
                     return try await client.list(.configMaps, namespace: "default", ListOptions()).items.count {

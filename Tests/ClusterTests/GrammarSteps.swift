@@ -58,9 +58,11 @@ struct GrammarSteps {
         let member = String(tern("member list").prefix { $0 != "\t" })
         for words in ["token delete \(token)", "member remove \(member)", "keys finish store", "down --remove"] {
             #expect(tern("\(words) --dry-run").hasSuffix("nothing was changed.\n"), "\(words)")
+            #expect(tern("\(words) </dev/null").contains("not confirmed"), "\(words)")
         }
         #expect(tern("token list").contains(token) && tern("member list").contains(member))
-        for words in ["token delete \(token)", "encryption enable", "config unset masters event-ttl", "keys extend"] {
+        for words in ["token delete \(token) -y", "encryption enable", "config unset masters event-ttl", "keys extend"]
+        {
             for _ in 1...2 { #expect(!tern(words).contains("[exit "), "\(words)") }
         }
         #expect(tern("kubeconfig >/dev/full").contains("No space left"))

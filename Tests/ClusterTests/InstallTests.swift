@@ -94,7 +94,7 @@ struct InstallTests {
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups --keep 1 @")
         let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
         #expect(Shell.run("stat -c %a \(file)") == "600\n", "\(saved)")
-        #expect(cluster.tern(1, "restore \(file) @").contains("a master runs on"))
+        #expect(cluster.tern(1, "restore \(file) --yes @").contains("a master runs on"))
         for machine in 1...3 { cluster.stop(machine) }
         let restored = cluster.tern(1, "restore \(file) @")
         #expect(restored.contains("restored") && restored.contains("This master's name is m1.\n"), "\(restored)")
@@ -104,7 +104,7 @@ struct InstallTests {
         #expect(cluster.run("kubectl -n shop get configmap settings -o jsonpath={.data.a}") == "b")
         // Like the command of `tern replace`, this one lists masters that are down, one at the machine's own address.
         let stale = join.replacing("10.99.0.1:6443", with: "10.99.0.1:6443,10.99.0.2:6443,10.99.0.3:6443")
-        let joined = cluster.follow(stale, on: 2, "--replace")
+        let joined = cluster.follow(stale, on: 2, "--replace --yes")
         #expect(joined.contains("Start the master as root"), "\(joined)")
         #expect(joined.contains("10.99.0.3 runs no master now") && !joined.contains("10.99.0.2 runs"), "\(joined)")
         cluster.start(2)

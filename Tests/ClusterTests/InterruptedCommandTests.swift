@@ -98,7 +98,7 @@ struct InterruptedCommandTests {
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")
         let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
         for machine in [1, 3] { cluster.stop(machine) }
-        let restored = insist(cluster, 1, "restore \(file) @")
+        let restored = insist(cluster, 1, "restore \(file) --yes @")
         #expect(restored.contains("restored"), "\(restored)")
         #expect(Shell.run("ls \(cluster.folder)/1/data | grep -c restoring") == "0\n[exit 1]\n")
         cluster.start(1)

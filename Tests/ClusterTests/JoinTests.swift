@@ -25,7 +25,7 @@ extension ClusterTests {
         try join("w9", "abcdef.0123456789abcdef", hash)
         #expect(throws: SubprocessError.self) { try join("w8", "abcdef.0123456789abcdef", hash) }
         #expect(throws: SubprocessError.self) { try join("w7", token, "sha256:00") }
-        try cluster.tern("token", "delete", token)
+        try cluster.tern("token", "delete", token, "--yes")
         // The master that is asked may not have heard of it yet.
         var tries = 0
         try await cluster.eventually("the deleted token is refused") {

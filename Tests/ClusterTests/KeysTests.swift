@@ -107,7 +107,7 @@ struct KeysTests {
             // Certificates of the old key are good until the last step, and its clients reach the masters.
             #expect(isAccepted(token))
             #expect(ask("root", "/readyz", master: 3, trust: "former.crt").hasSuffix("ok 200"))
-            let finished = keys("finish \(key)")
+            let finished = keys("finish \(key) --yes")
             #expect(finished.contains("is replaced"), "\(finished)")
             if key == "service-accounts" {
                 #expect(!isAccepted(token))

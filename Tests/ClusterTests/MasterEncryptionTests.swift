@@ -74,7 +74,7 @@ struct MasterEncryptionTests {
             let status = tern("encryption status")
             return status.contains("secrets secretbox:v1:key2 1") && !status.contains("key1")
         }
-        #expect(tern("encryption prune").contains("removed secretbox:v1:key1"))
+        #expect(tern("encryption prune --yes").contains("removed secretbox:v1:key1"))
         #expect(tern("encryption prune").contains("every key is in use"))
         try await eventually("the file was read twice", logs: folder) {
             Shell.run("grep -c 'loaded new encryption' \(folder)/m1.log") == "2\n"

@@ -47,7 +47,7 @@ struct MovedMachineTests {
         try followHint(moved, on: cluster)
         cluster.stop(1)
 
-        let restored = cluster.tern(2, "restore \(file) @")
+        let restored = cluster.tern(2, "restore \(file) --yes @")
         #expect(restored.contains("This master's address is 10.99.0.7"), "\(restored)")
         #expect(restored.contains("name is m1, as in the backup") && restored.contains("--name NAME"), "\(restored)")
         #expect(restored.contains("add --worker to 'tern init'"), "\(restored)")
@@ -64,7 +64,7 @@ struct MovedMachineTests {
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")
         let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
         cluster.stop(1)
-        let restored = cluster.tern(2, "restore \(file) --advertise-address 10.99.0.2 @")
+        let restored = cluster.tern(2, "restore \(file) --yes --advertise-address 10.99.0.2 @")
         let settings = Shell.run("cat \(cluster.folder)/2/etc/master.env")
         try #require(settings.contains("--bind-address 10.99.0.2"), "\(restored) \(settings)")
         cluster.start(2)
@@ -97,7 +97,7 @@ struct MovedMachineTests {
             #expect(cluster.hasVoters(machine), "\(cluster.log(machine))")
         }
         let words = join.split(separator: " ").dropFirst().joined(separator: " ")
-        let other = "\(words) --name m3 --advertise-address 10.99.0.4 --replace @ -- --bind-address 10.99.0.4"
+        let other = "\(words) --name m3 --advertise-address 10.99.0.4 --replace -y @ -- --bind-address 10.99.0.4"
         #expect(cluster.tern(4, other).contains("a master m3 runs at 10.99.0.3"))
         // A master that only the joining machine cannot reach is alive.
         let filter =

@@ -33,7 +33,7 @@ struct OutdatedKeyTests {
         let first = try newCommand()
         _ = Shell.run("cp \(folder)/1/data/pki/sa.key \(folder)/old.key")
         _ = keys("replace service-accounts")
-        try #require(keys("finish service-accounts").contains("is replaced"), "\(cluster.log(1))")
+        try #require(keys("finish service-accounts --yes").contains("is replaced"), "\(cluster.log(1))")
         expectRefusal(cluster.follow(first, on: 2), "m1 has other service-accounts keys")
         #expect(Shell.run("find \(folder)/2 -type f") == "")
 
@@ -42,7 +42,7 @@ struct OutdatedKeyTests {
         #expect(cluster.follow(second, on: 2).contains("Start the master as root"))
         #expect(cluster.tern(1, "encryption rotate @").contains("added key2"))
         expectRefusal(cluster.follow(second, on: 2), "m1 has another encryption.yaml")
-        let joined = cluster.follow(try newCommand(), on: 2, "--replace")
+        let joined = cluster.follow(try newCommand(), on: 2, "--replace --yes")
         try #require(joined.contains("Start the master as root"), "\(joined)")
 
         // The new master gets the replaced key, as from a join of an earlier build.

@@ -39,9 +39,9 @@ struct ReleasedMasterTests {
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups --endpoint https://10.99.0.1:2379 @")
         let file = try #require(saved.split(separator: " ").last, "\(saved)").filter { $0 != "\n" }
         master.end()
-        let without = cluster.tern(2, "restore \(file) @")
+        let without = cluster.tern(2, "restore \(file) --yes @")
         #expect(without.contains("use --name and --advertise-address"), "\(without)")
-        let restored = cluster.tern(2, "restore \(file) --name m1 --advertise-address 10.99.0.2 @")
+        let restored = cluster.tern(2, "restore \(file) --yes --name m1 --advertise-address 10.99.0.2 @")
         #expect(restored.contains("restored"), "\(restored)")
         cluster.start(2)
         #expect(serves(cluster, 2), "\(cluster.log(2))")

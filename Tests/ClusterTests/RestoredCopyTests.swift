@@ -19,7 +19,7 @@ struct RestoredCopyTests {
         #expect(
             rehearsed.contains("file      \(folder)/audit.yaml") && !Shell.run("ls \(folder)").contains("audit.yaml"))
 
-        let restore = "restore \(file) --advertise-address 10.99.0.2"
+        let restore = "restore \(file) --yes --advertise-address 10.99.0.2"
         #expect(cluster.tern(2, "\(restore) --original-is-gone @").contains("original cluster answers at 10.99.0.1"))
         #expect(!Shell.run("ls \(folder)/2").contains("data"))
         let restored = cluster.tern(2, "\(restore) @")
@@ -31,11 +31,11 @@ struct RestoredCopyTests {
         #expect(cluster.tern(2, "notify resume @").contains("belongs to its original"))
         for words in ["notify", "notify test"] { #expect(cluster.tern(2, "\(words) @").contains("sends nothing")) }
         #expect(cluster.log(2).contains("this cluster was restored, and sends nothing"))
-        #expect(cluster.tern(2, "restore --original-is-gone @").contains("nothing was changed"))
+        #expect(cluster.tern(2, "restore --original-is-gone --yes @").contains("nothing was changed"))
         #expect(cluster.tern(2, "backup \(folder)/of-copy @").contains("saved revision"))
 
         cluster.stop(1)
-        let taken = cluster.tern(2, "restore --original-is-gone @")
+        let taken = cluster.tern(2, "restore --original-is-gone --yes @")
         #expect(taken.contains("has taken the original's place") && taken.contains("tern notify resume"), "\(taken)")
         #expect(cluster.tern(2, "init @").contains("tern join 10.99.0.3:6443 "))
         #expect(cluster.tern(2, "offsite resume @").contains("read it back"))

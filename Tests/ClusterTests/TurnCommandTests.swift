@@ -17,6 +17,7 @@ struct TurnCommandTests {
             for words in ["turn take m2 --reason fan", "member remove \(third) --yes"] {
                 #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
             }
+            #expect(user.attempt("turn release </dev/null").contains("not confirmed"))
             #expect(user.attempt("turn release m3").contains("The turn stays"))
             try user.tern("dev kill m2")
             for words in ["turn ask m3", "turn take m3 --reason fan", "keys replace front-proxy"] {

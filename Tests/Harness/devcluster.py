@@ -61,7 +61,7 @@ class DevCluster(Commands):
     def remove(self, seconds: float | None = None) -> None:
         """Keeps the folder if the cluster does not stop."""
         if self.state.exists():
-            self.tern("down", "--remove", seconds=seconds)
+            self.tern("down", "--remove", "--yes", seconds=seconds)
         shutil.rmtree(self.folder)
 
     def tern(self, *words: object, seconds: float | None = None) -> str:

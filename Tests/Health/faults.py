@@ -200,7 +200,7 @@ def failed_backup(cluster: Cluster) -> Iterator[Fault]:
         remote.unlink()
         cluster.run(*offsite, "run", *master)
     finally:
-        cluster.run(*offsite, "disable", *master)
+        cluster.run(*offsite, "disable", "--yes", *master)
         shutil.rmtree(folder)
 
 

@@ -80,7 +80,7 @@ on one systemctl kill --signal=KILL drill
 eventually 30 refused "holds the cluster's turn: tern drill on one" on two tern drill --yes
 eventually 150 is_clean
 eventually 60 refused '-> tern turn release' on one tern doctor
-on one tern turn release
+on one tern turn release --yes
 on two sh -c 'echo TERN_MASTER_OPTIONS=--no-drills >>/etc/tern/master.env; systemctl restart tern-master'
 eventually 30 refused 'two runs with --no-drills' on one tern drill --yes
 on two sh -c 'sed -i /=--no-drills/d /etc/tern/master.env; systemctl restart tern-master'
@@ -121,7 +121,7 @@ for name in one two three; do power_off $name; rm -rf "${work:?}/$name"; done
 boot_all
 mv "$work/backup.key" "$work/rclone.conf" "$work/one/opt/"
 on one tern restore far:backups/shop --rclone-config /opt/rclone.conf --identity-file /opt/backup.key \
-  --name one --advertise-address 10.99.0.1
+  --name one --advertise-address 10.99.0.1 --yes
 found
 add_workers ""
 kubectl get secret late
@@ -131,7 +131,7 @@ on one tern offsite resume
 eventually 120 on one tern doctor
 
 step "backups and the shared address are switched off"
-on one tern offsite disable
+on one tern offsite disable --yes
 refused 'not set up' on one tern offsite run
 on one tern init --api-address '' >/dev/null
 on one grep -q //10.99.0.1: /etc/tern/kubeconfig

@@ -9,7 +9,7 @@ mkdir "$folder/bin" "$folder/.tern"; cp "$1" "$folder/bin/tern"; cd "$folder"
 export PATH="$folder/bin:$PATH:/usr/sbin:/sbin" KUBECONFIG="$folder/.tern/kubeconfig"
 # With this, hosts take the flags of `tern config`, as the package's services do.
 export TERN_HOST_VARIABLES=TERN_SUPERVISED=1
-trap '[ $? = 0 ] || tail -n 30 .tern/log/w*.log; tern down --remove && rm -r "$folder"' EXIT
+trap '[ $? = 0 ] || tail -n 30 .tern/log/w*.log; tern down --remove --yes && rm -r "$folder"' EXIT
 trap 'exit 1' INT TERM
 step() { echo "--- $(date +%T) $*"; }
 fail() { echo "encryption: $*" >&2; exit 1; }

@@ -33,7 +33,7 @@ read -r _
 for store in .tern/m?/store; do ! mountpoint -q "$store" || fsfreeze --unfreeze "$store" 2>/dev/null; done
 bin/tern down >/dev/null
 for store in .tern/m?/store; do ! mountpoint -q "$store" || umount "$store"; done
-bin/tern down --remove >/dev/null && rm -r "$0"
+bin/tern down --remove --yes >/dev/null && rm -r "$0"
 """
 
 

@@ -3,9 +3,7 @@
 
 /// The operator's answer to `--yes` and `--dry-run`.
 package enum Consent: Sendable {
-    /// A person at a terminal is asked. A script goes on.
-    case askedOnTerminal
-    /// Standard input must give the answer, also in a script.
+    /// Standard input must give the answer. A missing terminal is no consent.
     case asked
     case given
     case dryRun
@@ -18,8 +16,7 @@ package enum Consent: Sendable {
         case .dryRun:
             printLine("\(effect)\nThis was a dry run, so nothing was changed.")
             throw CommandEnd(.success)
-        case .askedOnTerminal, .asked:
-            guard self == .asked || (Terminal.takesInput && Terminal.showsErrors) else { return }
+        case .asked:
             printError("\(effect)\nType 'yes' to begin:")
             guard readLine() == "yes" else {
                 throw CommandFailure("not confirmed, so nothing was done; scripts use --yes")

@@ -72,6 +72,7 @@ class Cluster:
         self.pods_max: int = 110
         self.has_settings: bool = False
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
+        self.yes: str = " --yes"  # empty for a release whose commands lack the flag
         self.has_turn: bool = True  # releases without it lack `tern reboot` too
         self.reboots: list[str] = []  # the machines that have rebooted in this step
         self.excused: str = ""  # a master that has lost its power so recently that planned work cannot know
@@ -89,6 +90,7 @@ class Cluster:
     def learn_abilities(self) -> None:
         """Asks the installed program what its release can do."""
         self.has_generations = "--original-is-gone" in self["m1"].run("tern restore --help").output
+        self.yes = " --yes" if "--yes" in self["m1"].run("tern restore --help").output else ""
         self.has_turn = "resume" in self["m1"].run("tern turn --help").output
 
     def moment(self) -> Moment:
@@ -193,9 +195,9 @@ class Cluster:
         self.discard([self[name]])
         self.provide([name])
         if self.has_generations:
-            join = join_command(eventually(lambda: self.run(self[self.desk], f"tern replace {name}")))
+            join = join_command(eventually(lambda: self.run(self[self.desk], f"echo yes | tern replace {name}")))
         elif name in MASTERS:
-            join = f"{self.invitation(True)} --name {name} --replace"
+            join = f"{self.invitation(True)} --name {name} --replace{self.yes}"
         else:
             self.delete(f"/api/v1/nodes/{name}")
             join = self.invitation(False)

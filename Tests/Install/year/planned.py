@@ -103,7 +103,7 @@ def finish_key(cluster: Cluster, master: Machine, key: str) -> None:
     cluster.desk = master.name
     for other in cluster.others(master.name) if key == "cluster" else []:
         cluster.run(other, "tern kubeconfig >/etc/tern/kubeconfig")
-    cluster.fumble(master, f"tern keys finish {key}", 10, cluster.others(master.name)[0])
+    cluster.fumble(master, f"tern keys finish {key}{cluster.yes}", 10, cluster.others(master.name)[0])
 
 
 def keys_work(cluster: Cluster, key: str) -> Work:

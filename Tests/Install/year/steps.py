@@ -120,7 +120,7 @@ def has_worker(machine: Machine) -> bool:
 def regather(cluster: Cluster, name: str) -> None:
     """The other masters join the only one."""
     cluster.desk = name
-    join = join_command(cluster.run(cluster[name], "tern init")) + " --replace"
+    join = join_command(cluster.run(cluster[name], "tern init")) + f" --replace{cluster.yes}"
     for machine in cluster.others(name):
         if (machine.root / "etc/tern/master.env").exists():
             cluster.fumble(machine, join, 8, cluster[name])
@@ -131,7 +131,7 @@ def regather(cluster: Cluster, name: str) -> None:
 def restore(cluster: Cluster, step: Step) -> None:
     """On one of the masters, or for a rebuild on a new machine after the loss of all three."""
     (file, moment), before = chosen_backup(cluster, step), cluster.moment()
-    command = f"tern restore {file}"
+    command = f"tern restore {file}{cluster.yes}"
     if step.mishap is Mishap.MISPLACED:
         cluster.attempt(cluster.others(step.name)[0], command)
     if step.kind is Kind.REBUILD:
@@ -145,7 +145,7 @@ def restore(cluster: Cluster, step: Step) -> None:
     master = cluster[step.name]
     said = cluster.fumble(master, command, 2, None, done="a master runs on")
     if "This is a copy" in said:
-        said += eventually(lambda: cluster.run(master, "tern restore --original-is-gone"), 30)
+        said += eventually(lambda: cluster.run(master, f"tern restore --original-is-gone{cluster.yes}"), 30)
     workers = [cluster[name] for name in WORKERS if has_worker(cluster[name])]
     for line in dict.fromkeys(re.findall(r"^  ((?:sed|systemctl) .*)", said, re.MULTILINE)):
         for worker in workers:
@@ -162,7 +162,8 @@ def join_again(cluster: Cluster, worker: Machine) -> None:
     if worker.name in MASTERS or not cluster.has_generations:
         join = cluster.invitation(False)
     else:
-        join = join_command(eventually(lambda: cluster.run(cluster[cluster.desk], f"tern replace {worker.name}")))
+        replace = f"echo yes | tern replace {worker.name}"
+        join = join_command(eventually(lambda: cluster.run(cluster[cluster.desk], replace)))
     if advice := re.search(r"\((systemctl .*)\) and remove (\S+) and (\S+)", cluster.run(worker, join, "and remove")):
         cluster.run(worker, advice.expand(r"\1; rm -r \2 \3"))
         cluster.enrol(worker.name, join)
@@ -191,7 +192,8 @@ def trial(cluster: Cluster, step: Step) -> None:
     if cluster.has_generations:
         cluster.fumble(cluster[step.name], f"tern restore {file} --rehearse", 1, cluster["w1"])
     spare = cluster.new_machine("spare")
-    cluster.fumble(spare, f"tern restore {file} --name {step.name}", 2, cluster[step.name], done="a master runs on")
+    command = f"tern restore {file} --name {step.name}{cluster.yes}"
+    cluster.fumble(spare, command, 2, cluster[step.name], done="a master runs on")
     cluster.run(spare, "tern init")
     copy = API(spare, seconds=60)
     require(moment.owed <= copy.named(load.ENTRIES).keys(), Law.WRITES, f"{file} lacks writes")
@@ -225,7 +227,7 @@ def remove_by_hand(cluster: Cluster, name: str) -> None:
     cluster.run(cluster[name], "systemctl disable --now tern-master tern-worker && tern stop")
     if name in MASTERS:
         member = f"$(tern member list | grep -w {name} | cut -f1)"
-        eventually(lambda: cluster.run(cluster[cluster.desk], f"tern member remove {member}"))
+        eventually(lambda: cluster.run(cluster[cluster.desk], f"tern member remove {member}{cluster.yes}"))
     if name in WORKERS:
         cluster.delete(f"/api/v1/nodes/{name}")
     cluster.discard([cluster[name]])

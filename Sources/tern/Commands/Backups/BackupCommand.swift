@@ -33,9 +33,9 @@ struct BackupCommand: AsyncParsableCommand {
             guard Files.status(directory) == nil || Files.exists("\(directory)/.") else {
                 throw CommandFailure("\(directory) is no folder")
             }
-            // A bare word may be a mistyped command.
+            // A person may have mistyped a command. A new folder destroys nothing, so a script is not asked.
             let isNew = !directory.contains("/") && !Files.exists(directory)
-            if isNew || consent.dryRun {
+            if (isNew && Terminal.takesInput && Terminal.showsErrors) || consent.dryRun {
                 try consent.value.obtain(
                     "This saves the cluster's data and keys in the \(isNew ? "new " : "")folder \(directory)."
                         + (keep.map { " It deletes all but the newest \($0) backups there." } ?? ""))

@@ -19,10 +19,8 @@ struct ConsentOptions: ParsableArguments {
     @Flag(help: "Say what would happen, and change nothing.") var dryRun: Bool = false
     @Flag(name: .shortAndLong, help: "Do not ask for a confirmation.") var yes: Bool = false
 
-    /// A person at a terminal is asked, and a script goes on.
-    var value: Consent { dryRun ? .dryRun : yes ? .given : .askedOnTerminal }
-    /// For a command that a script, too, must confirm.
-    var strictValue: Consent { value == .askedOnTerminal ? .asked : value }
+    var value: Consent { dryRun ? .dryRun : yes ? .given : .asked }
+    var strictValue: Consent { value }
 }
 
 /// The directories of this machine's services.

@@ -92,6 +92,6 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
         (drill.pauseMillisecondsMax, drill.outageMillisecondsMax) = (
             Int(pauseMax.milliseconds), Int(outageMax.milliseconds)
         )
-        return try await drill.run(on: try cluster.target(changes: true), consent: consent.strictValue)
+        return try await drill.run(on: try cluster.target(changes: true), consent: consent.value)
     }
 }
