@@ -80,6 +80,18 @@ import Testing
         #expect(plan.steps.filter(plan.isDown).map(\.name) == ["m5", "a1"])
     }
 
+    @Test func `a learner that is off blocks no upgrade of three voters`() throws {
+        var plan = try plan((1...4).map { master($0, Self.old) })
+        let masters = (1...4).map { number in
+            var facts = MasterFacts(
+                name: "m\(number)", host: "", metrics: number == 4 ? nil : MetricsText("etcd_server_has_leader 1"))
+            if number < 4 { facts.status = ["members": [["name": "m4", "role": "learner"]]] }
+            return facts
+        }
+        plan.diagnose(masters: masters, nodes: [], now: 0)
+        #expect(plan.problems == [])
+    }
+
     @Test func `a member that is newer than this program forbids the upgrade`() throws {
         let plan = try plan([master(1, "v1.37.0+tern.1"), master(2, Self.old)])
         #expect(plan.problems.first?.trouble?.contains("newer than v1.36.0+tern.1") == true)

@@ -77,6 +77,8 @@ package struct UpgradePlan: Sendable {
     package var formats: (now: Int, newest: Int)
     /// Findings about masters, nodes and certificates.
     package var findings: [Finding] = []
+    /// The names of the masters that do not vote.
+    private var learners: Set<String> = []
     /// Seconds since the last backup; nil if there is none on this machine.
     package var backupAge: Double?
     /// The command that creates a backup.
@@ -100,6 +102,8 @@ package struct UpgradePlan: Sendable {
     package mutating func diagnose(masters: [MasterFacts], nodes: [JSON], now: Double) {
         let environment: RunEnvironment = home == .services ? .machines : .development
         findings = Diagnosis.masters(masters, now: now, at: environment) + Diagnosis.nodes(nodes, at: environment)
+        let listed: [JSON] = masters.flatMap { $0.status["members"]?.elements ?? [] }
+        learners = Set(listed.filter { $0["role"] == "learner" }.compactMap { $0["name"]?.string })
     }
 
     /// Members that last reported the target version and did not answer now.
@@ -136,7 +140,8 @@ package struct UpgradePlan: Sendable {
         guard finding.trouble != nil, !finding.allowsUpgrade else { return false }
         guard finding.subject.hasPrefix("master ") else { return true }
         let troubled = Set(findings.filter { $0.trouble != nil && !$0.allowsUpgrade }.map(\.subject))
-        let masters = members.filter { $0.role == .master }.map { ($0.name, !troubled.contains("master \($0.name)")) }
+        let masters = members.filter { $0.role == .master && !learners.contains($0.name) }
+            .map { ($0.name, !troubled.contains("master \($0.name)")) }
         return steps.contains { step in
             if case .no = Spare(without: step.name, voters: Dictionary(masters) { $0 && $1 }) {
                 step.role == .master
