@@ -228,7 +228,7 @@ let package = Package(
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
-        module("Sources/Master/Recovery", uses: "API Fencing KVCore Objects Operations System Crypto"),
+        module("Sources/Master/Recovery", uses: "API Fencing Health KVCore Kinds Objects Operations System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Identity",
@@ -336,8 +336,8 @@ let package = Package(
         module(
             "Sources/tern/Machine",
             uses: """
-                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeSetup Objects Operations
-                Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
+                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeHost NodeSetup Objects
+                Operations Pods Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/DevCluster",

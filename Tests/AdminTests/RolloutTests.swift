@@ -15,6 +15,7 @@ private final class Masters: Sendable {
         var leader = "m1"
         var changed: [Turn.Purpose: [String]] = [:]
         var mostDown = 0
+        var failsLooks = false
     }
 
     static let names = ["m1", "m2", "m3"]
@@ -83,6 +84,8 @@ private final class Command: TurnCounter, RolloutOperation {
         }
     }
 
+    func prepare(_ member: MemberVersion) async throws { if masters.state.withLock({ $0.failsLooks }) { throw Died() } }
+
     func act(on member: MemberVersion) async throws {
         try await step { state in
             state.down.insert(member.name)
@@ -136,6 +139,35 @@ struct RolloutTests {
         }
         #expect(await !command.run())
         #expect(masters.state.withLock { $0.changed[.keys] == ["m2"] && $0.turn?.isOverdue(at: 0) == true })
+    }
+
+    @Test func `a command whose first look fails frees the turn`() async {
+        let masters = Masters()
+        masters.state.withLock { $0.failsLooks = true }
+        #expect(await !Command(masters, .flags).run())
+        #expect(masters.state.withLock { $0.changed.isEmpty && $0.turn == nil })
+    }
+
+    @Test func `a reboot that takes over inherits the absent machine, and neither list nor condition`() {
+        var earlier = RebootRecord(waiting: ["w1", "w2"], isOnlyIfRequired: false)
+        (earlier.machine, earlier.uncordons) = ("w1", true)
+        let wish = RebootRecord(waiting: ["m1"], isOnlyIfRequired: true)
+        let record = earlier.takenOver(by: wish)
+        #expect(record.waiting == ["m1"] && record.isOnlyIfRequired && record.machine == "w1" && record.uncordons)
+        #expect(RebootRecord(wish.wishEntries.merging(earlier.entries) { own, _ in own }) == record)
+    }
+
+    @Test func `a worker beside a master of another name reboots once, as that master`() {
+        let node: JSON = [
+            "metadata": ["name": "host"], "status": ["addresses": [["type": "InternalIP", "address": "10.0.0.1"]]]
+        ]
+        let members = [
+            MemberVersion(.master, "m1", "10.0.0.1", nil), MemberVersion(node: node),
+            MemberVersion(.worker, "w1", "10.0.0.2", nil)
+        ]
+        let machines = WholeMachine.all(members, nodes: [node])
+        #expect(machines.map { $0.services.map(\.name) } == [["m1", "host"], ["w1"]])
+        #expect(machines[0].isNamed("host") && machines[0].isNamed("M1") && machines[0].member.role == .master)
     }
 
     @Test func `a command stops when its turn is released`() async {

@@ -145,6 +145,7 @@ struct FaultMatrixTests {
             $0.set("PodTrafficUnencrypted", "True", on: "w1")
         },
         .condition("NodeSetupDiffers", "True", "node-setup-differs"),
+        .condition("ShutdownNotGraceful", "True", "shutdown-not-graceful", seconds: 7),
         .condition("FencingUnavailable", "True", "cannot-fence"),
         .condition("ServiceUnreachable", "Unknown", "node-trial-unknown", seconds: 31)
     ]

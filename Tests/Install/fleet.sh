@@ -19,13 +19,13 @@ interrupt() { # NAME PATTERN COMMAND: kills the command when it has printed the 
   on "$1" sh -c ": >/tmp/said; $3 >/tmp/said 2>&1 &
     until grep -q '$2' /tmp/said; do kill -0 \$! || { cat /tmp/said; exit 1; }; sleep 0.05; done; kill -KILL \$!"
 }
-is_erased() { # NAME: no key, token, backup or process
+is_erased() { # NAME: no key, token or process
   ! on "$1" sh -c 'grep -rlsE -D skip "PRIVATE KEY|client-key-data|^eyJ" /etc/tern /var/lib/tern /var/lib/kubelet /run /tmp
-    find /var/backups/tern /var/lib/tern /etc/tern -mindepth 1 ! -name mine 2>/dev/null; pgrep -a "^tern|d-shim"' | grep .
+    find /var/lib/tern /etc/tern -mindepth 1 ! -name mine 2>/dev/null; pgrep -a "^tern|d-shim"' | grep .
 }
 replace() { # LOST NEW
-  eventually 90 on $server tern replace "$1"
-  on "$2" sh -c "$(on $server tern replace "$1" | grep 'tern join')"
+  eventually 90 on $server tern replace "$1" --yes
+  on "$2" sh -c "$(on $server tern replace "$1" --yes | grep 'tern join')"
   ready "$1"
 }
 
@@ -107,14 +107,14 @@ try_offsite() {
     tern member transfer green
     tern offsite enable far:/var/log/tern/far --rclone-config rclone.conf --recipient "$(age-keygen -y key)" --schedule "@every 5s"'
   eventually 60 on green sh -c 'ls /var/log/tern/far/tern-*.age'
-  on red tern offsite disable
+  on red tern offsite disable --yes
   ! on red grep -rq 'the password' /var/lib/tern/store || fail "the store has the credentials unencrypted"
 }
 
 try_copy() {
   step "a copy reaches no machine of its original"
   on red sh -c 'rm -rf /opt/saved; tern backup /opt/saved'; cp "$work"/red/opt/saved/* "$work/spare/opt/backup"
-  on spare sh -c 'tern restore /opt/backup && tern init' >/dev/null
+  on spare sh -c 'tern restore /opt/backup --yes && tern init' >/dev/null
   audits spare; on spare rm /var/log/tern/audit.log
   kubectl exec deployment/hello -- /bin/busybox true
   server=spare
@@ -150,7 +150,6 @@ try_refusals() {
     | refused 'has not signed' kubectl create --raw /api/v1/nodes/gray/proxy/tern/machine/order -f -
   kubectl run single --image=example.com/hello:1 --overrides '{"spec": {"nodeName": "gray", "terminationGracePeriodSeconds": 1}}'
   refused 'default/single' on red tern remove gray --yes
-  # A replica is replaced before it is evicted, so only the pod without an owner meets its budget at once.
   kubectl create poddisruptionbudget hello --selector app=hello --min-available 2
   kubectl create poddisruptionbudget single --selector run=single --min-available 1
   kubectl wait pod single --for=condition=Ready --timeout=60s
@@ -174,7 +173,7 @@ try_removals() {
   power_off blue; bare blue 3
   refused 'being removed' on blue tern init
   on blue tern remove blue --yes
-  is_erased blue; on blue test -e /etc/tern/mine; has gray "green red"
+  is_erased blue; on blue test -e /etc/tern/mine; on blue sh -c 'ls /var/backups/tern/tern-*.tar.gz'; has gray "green red"
   kubectl rollout status deployment/hello --timeout=120s
   join blue master --worker; ready blue
 }
@@ -186,8 +185,8 @@ try_replacements() {
   power_off blue
   refused 'nothing was changed' config set masters --timeout 10s -- --event-ttl 24h
   eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
-  eventually 90 on $server tern replace blue
-  joining=$(on $server tern replace blue | grep 'tern join')
+  eventually 90 on $server tern replace blue --yes
+  joining=$(on $server tern replace blue --yes | grep 'tern join')
   on spare systemctl mask --runtime tern-master   # the first join ends when it starts the master
   case $(on spare sh -c "$joining" 2>&1) in *'is ready'*) fail "the masked master has started" ;; esac
   on spare systemctl unmask --runtime tern-master

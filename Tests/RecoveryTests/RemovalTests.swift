@@ -1,4 +1,4 @@
-// The rules of `tern remove`: which machine may leave, what would be lost, and which files are erased.
+// The rules of `tern remove`: which machine may leave, and which files are erased.
 import API
 import Recovery
 import Testing
@@ -62,31 +62,11 @@ import Testing
         }
     }
 
-    @Test func `a node takes its own volumes and its running pods without a controller with it`() {
-        let volumes = ["w1", "w2"].map { (name: String) -> JSON in
-            let term: JSON = [
-                "matchExpressions": [["key": "kubernetes.io/hostname", "operator": "In", "values": [.string(name)]]]
-            ]
-            return [
-                "metadata": ["name": .string(name)],
-                "spec": ["nodeAffinity": ["required": ["nodeSelectorTerms": [term]]]]
-            ]
-        }
-        let pods: [JSON] = [
-            ["metadata": ["name": "bare"]], ["status": ["phase": "Succeeded"]],
-            ["metadata": ["ownerReferences": [["kind": "ReplicaSet", "controller": true]]]]
-        ]
-        let losses = NodeDrain.losses(of: node("w1", ready: "True"), pods: pods, volumes: volumes)
-        #expect(losses.map { $0.split(separator: " ")[2] } == ["w1", "/bare"])
-    }
-
-    @Test func `copies and unfinished files are erased too, and an operator's files are not`() {
+    @Test func `copies are erased too, and an operator's files are not`() {
         #expect(
             ["pki.before-join-1", "store", "storefront", "shop"].map(Departure.Folder.data.owns) == [
                 true, true, false, false
             ])
         #expect(["kubeconfig.before-restore-1", "audit.yaml"].map(Departure.Folder.settings.owns) == [true, false])
-        let backups = [".tern-20260131T130000Z.tar.gz.77", "tern-20260131T130000Z.tar.gz.part", "tern-notes"]
-        #expect(backups.map(Departure.Folder.backups.owns) == [true, true, false])
     }
 }

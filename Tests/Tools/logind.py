@@ -44,7 +44,7 @@ class Systemd(dbus.service.Object):
     @dbus.service.method('org.freedesktop.systemd1.Manager', in_signature='ssi', out_signature='')
     def KillUnit(self, unit, whom, number):
         assert (unit, number) == ('systemd-logind.service', signal.SIGHUP)
-        for path in glob.glob(f'{folder}/logind.conf.d/*.conf'):
+        for path in sorted(glob.glob(f'{folder}/logind.conf.d/*.conf')):
             logind.delay = int(re.search(r'^InhibitDelayMaxSec=(\d+)$', open(path).read(), re.M)[1]) * 1_000_000
 
 

@@ -40,11 +40,12 @@ private struct KubeletLife {
         registry = Task { await executor.drivers.run() }
     }
 
-    func run(_ action: PodAction, _ pod: JSON) async -> PodOutcome {
+    func run(_ action: PodAction, _ pod: JSON, isPaused: Bool = false) async -> PodOutcome {
         await executor.run(
             action,
             PodContext(
-                pod: pod, spec: PodSpec(pod), ips: [], status: [:], sandbox: nil, containerIDs: [:], isRemoval: false))
+                pod: pod, spec: PodSpec(pod), ips: [], status: [:], sandbox: nil, containerIDs: [:], isRemoval: false,
+                isPaused: isPaused))
     }
 
     /// Ends without a word to the driver.
@@ -147,6 +148,60 @@ struct DriverVolumeTests {
                     return node["spec", "drivers"]?[0]?["allocatable", "count"]?.int == count
                 }
             }
+            await life.kill()
+        }
+    }
+
+    @Test func `a paused pod gives its claim's volume back, and keeps its emptyDir and its inline volume`() async throws
+    {
+        var spec = Self.plain
+        spec["volumeLifecycleModes"] = ["Persistent", "Ephemeral"]
+        try await DriverBench.with(spec) { bench in
+            let life = try await bench.kubelet()
+            let pods = [
+                pod("a"), pod("b", ["emptyDir": [:]]), pod("c", ["csi": ["driver": .string(FolderDriver.name)]])
+            ]
+            let files = [
+                bench.path("a"), "\(bench.root)/lib/pods/b/volumes/kubernetes.io~empty-dir/data",
+                bench.path("c", "data")
+            ]
+            for pod in pods { #expect(await life.run(.prepare, pod) == .prepared) }
+            for folder in files { try Files.write("kept", to: folder + "/file") }
+            _ = bench.driver.takeLog()
+            for pod in pods { #expect(await life.run(.release, pod, isPaused: true) == .released) }
+            #expect(bench.driver.takeLog() == ["NodeUnpublishVolume v-1", "NodeUnstageVolume v-1"])
+            for pod in pods { #expect(await life.run(.prepare, pod) == .prepared) }
+            for folder in files { #expect(try Files.text(folder + "/file") == "kept") }
+            await life.kill()
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a driver's pod stops only when the volume of a critical pod is unstaged`(isOrdered: Bool) async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            let loop = KubeletLoop(executor: life.executor, relistEvery: .seconds(3600), logger: logger)
+            let running = Task { await loop.run() }
+            var user = pod("user")
+            user["spec", "priority"] = 2_000_000_000
+            loop.submit(.all([user, pod("driver", ["emptyDir": [:]])]))
+            try await eventually("the volume is mounted") { try bench.mounts().contains(bench.path("user")) }
+            let (shutdown, orders) = (PodShutdown(executor: life.executor, loop: loop, logger: logger), PauseOrders())
+            let plan = try #require(ShutdownPlan(seconds: 150, criticalSeconds: 10))
+            let stopping = Task {
+                if isOrdered { return await shutdown.obey(orders) }
+                await shutdown.stopAll(plan, by: Clock.steady() + .seconds(150), keepsAll: false)
+            }
+            try await eventually("the driver's pod stops") {
+                _ = orders.receive(upTo: .others, now: Clock.steady())
+                return await loop.query { $0.life("driver")?.isEnding } == true
+            }
+            #expect(bench.driver.takeLog().suffix(2) == ["NodeUnpublishVolume v-1", "NodeUnstageVolume v-1"])
+            #expect(try bench.mounts() == [])
+            loop.stop()
+            stopping.cancel()
+            _ = await (running.value, stopping.value)
             await life.kill()
         }
     }

@@ -2,6 +2,7 @@
 // real message bus with a login manager of the tests' own.
 import API
 import Glibc
+import Health
 import Kubelet
 import Logging
 import NIOPosix
@@ -53,13 +54,66 @@ struct BusMessageTests {
 }
 
 struct ShutdownPlanTests {
-    @Test func `critical pods end last, in the last part of the time`() throws {
+    @Test func `a user of volumes stops before a driver, whatever their priorities`() {
+        let driver = testPod(["containers": [["volumeMounts": [["mountPropagation": "Bidirectional"]]]]])
+        let order = [
+            ShutdownStage([:], isCritical: false, hasServedVolumes: true),
+            ShutdownStage([:], isCritical: true, hasServedVolumes: true),
+            ShutdownStage(driver, isCritical: false, hasServedVolumes: true),
+            ShutdownStage(driver, isCritical: true, hasServedVolumes: true),
+            ShutdownStage(driver, isCritical: false, hasServedVolumes: false),
+            ShutdownStage([:], isCritical: true, hasServedVolumes: false)
+        ]
+        #expect(order == ShutdownStage.allCases)
+    }
+
+    @Test func `critical pods have the last part of the time, and no stage takes all from the next`() throws {
         let plan = try #require(ShutdownPlan(seconds: 30, criticalSeconds: 10))
-        #expect(plan.groups.map(\.seconds) == [20, 10])
-        #expect(plan.seconds == 30)
-        for (priority, group) in [(-5, 0), (0, 0), (1_999_999_999, 0), (2_000_000_000, 1), (2_000_001_000, 1)] {
-            #expect(plan.group(of: Int64(priority)) == group, "\(priority)")
-        }
+        #expect(plan.time(for: .others, before: [.criticalOthers], left: .seconds(30)) == .seconds(20))
+        #expect(plan.time(for: .criticalOthers, before: [], left: .seconds(30)) == .seconds(10))
+        #expect(plan.time(for: .users, before: [.others], left: .seconds(30)) == .seconds(20))
+        #expect(plan.time(for: .others, before: [], left: .seconds(9)) == .seconds(6))
+        let plain = try #require(ShutdownPlan(seconds: 30, criticalSeconds: 0))
+        #expect(plain.time(for: .others, before: [], left: .seconds(30)) == .seconds(30))
+        #expect(plain.time(for: .users, before: [.others], left: .seconds(30)) == .seconds(20))
+    }
+
+    @Test func `an order lapses unless it is repeated, but a later shutdown still keeps the pods`() {
+        let orders = PauseOrders()
+        #expect(orders.receive(upTo: .users, now: 0) == [])
+        orders.report(finished: .users)
+        #expect(orders.receive(upTo: .users, now: .seconds(50)) == nil)
+        #expect(orders.receive(upTo: .others, now: .seconds(50)) == [])
+        #expect(orders.wanted(now: .seconds(100)) == .others && orders.wanted(now: .seconds(110)) == nil)
+        #expect(orders.beginShutdown(now: .seconds(600)))
+        orders.endPause { Issue.record("the pods start while the machine goes down") }
+        orders.cancelShutdown()
+        #expect(!orders.beginShutdown(now: .seconds(601)))
+    }
+
+    @Test(arguments: [0, 143] as [Int32], [true, false])
+    func `a paused pod that is never restarted runs again, after a boot or when the pause is called off`(
+        code: Int32, boots: Bool
+    ) {
+        let pod = testPod(["restartPolicy": "Never", "containers": [["name": "c", "image": "img"]]])
+        var stage = PodStage(pod)
+        stage.settle()
+        stage.life.pause(graceSeconds: .max)
+        #expect(
+            stage.life.decide(now: stage.now).actions == [
+                .killContainer(name: "c", id: "c1", graceSeconds: 30, reason: .podEnds)
+            ])
+        stage.exit("c", code: code, tells: false)
+        stage.containers[0].isInterrupted = true
+        _ = stage.life.finished(.containerKilled(name: "c", id: "c1", stage.containers[0]), now: stage.now)
+        stage.settle()
+        #expect(stage.takeLog().last == "stop sandbox" && stage.releases == 1 && !stage.life.holdsVolumes)
+        if boots { stage.life = PodLife(pod: pod, hostIPs: [], now: stage.now) } else { stage.life.resume() }
+        stage.observe()
+        stage.settle()
+        #expect(stage.log.first == "prepare" && stage.log.last == "start c#1", "\(stage.log)")
+        stage.exit("c", code: 0)
+        #expect(stage.status["phase"] == "Succeeded")
     }
 
     @Test(arguments: [(0, 0), (-1, 0), (10, 11), (10, -1)]) func `other times are no plan`(all: Int64, last: Int64) {
@@ -81,6 +135,28 @@ struct ShutdownGuardTests {
         }
     }
 
+    @Test(arguments: [("unattended-upgrades-logind-maxdelay.conf", true), ("zzz.conf", false)])
+    func `another program's lower limit never switches the delay off, and one that wins is reported`(
+        file: String, isRaised: Bool
+    ) async throws {
+        try await withLogind { root, _ in
+            try Files.makeDirectory(root + "/logind.conf.d")
+            try Files.write("[Login]\nInhibitDelayMaxSec=30\n", to: "\(root)/logind.conf.d/\(file)")
+            let plan = try #require(ShutdownPlan(seconds: 120, criticalSeconds: 5))
+            try await NodeBench.with(StillRuntime()) { node in
+                let shutdown = ShutdownManager(
+                    plan, logind: Logind(bus: root + "/bus", settings: root + "/logind.conf.d"),
+                    executor: node.executor, loop: node.loop, logger: node.logger)
+                let task = Task { await shutdown.run() }
+                try await eventually("the shutdown is held back") { try delays(root) == "1" }
+                let failure = "systemd-logind gives its pods 30 s to stop at a shutdown, and not 120 s"
+                #expect(shutdown.outcome == (isRaised ? .passed : .failed(failure)))
+                task.cancel()
+                await task.value
+            }
+        }
+    }
+
     @Test func `a shutdown waits until the pods have ended, and one that is called off ends with new pods`()
         async throws
     {
@@ -89,20 +165,22 @@ struct ShutdownGuardTests {
             try await NodeBench.with(StillRuntime()) { node in
                 var critical = testPod(["priority": 2_000_000_000, "containers": [["name": "c", "image": "i"]]])
                 critical["metadata", "uid"] = "critical"
+                critical["metadata", "ownerReferences"] = [["kind": "DaemonSet", "controller": true]]
                 node.loop.submit(.all([testPod(["containers": [["name": "c", "image": "i"]]]), critical]))
                 let shutdown = ShutdownManager(
                     plan, logind: Logind(bus: root + "/bus", settings: root + "/logind.conf.d"),
                     executor: node.executor, loop: node.loop, logger: node.logger)
                 let task = Task { await shutdown.run() }
                 try await eventually("the shutdown is held back") { try delays(root) == "1" }
-                #expect(try Files.text(root + "/logind.conf.d/99-kubelet.conf").contains("InhibitDelayMaxSec=20\n"))
+                #expect(try Files.text(root + "/logind.conf.d/zz-tern.conf").contains("InhibitDelayMaxSec=20\n"))
+                #expect(shutdown.outcome == .passed)
                 kill(logind, SIGUSR1)
                 try await eventually("the shutdown goes on") { try delays(root) == "0" }
                 #expect(node.loop.isShuttingDown)
                 let verdicts = await node.loop.query { pods in pods.uids.map { pods.life($0)?.terminationCause?.reason }
                 }
-                #expect(verdicts == ["Terminated", "Terminated"])
-                #expect(await node.loop.query { $0.active } == [])
+                #expect(verdicts == ["Terminated", nil], "a pod without a controller stays")
+                #expect(await node.loop.query { $0.active } == ["u1"])
                 kill(logind, SIGUSR2)
                 try await eventually("the next shutdown is held back") { try delays(root) == "1" }
                 #expect(!node.loop.isShuttingDown)

@@ -11,6 +11,7 @@ final class Controllers: Sendable {
         FlowSchemaLoop.self, PolicyLoop.self, DeviceLoops.self, PodCertificateLoops.self,
         PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self,
         StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self,
+        CordonLoop.self,
         BootstrapSignerLoop.self, FenceLoop.self, SpreadLoop.self, DisownedReplicaLoop.self, SpareImageLoop.self
     ]
 

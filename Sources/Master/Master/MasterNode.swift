@@ -481,8 +481,7 @@ package final class MasterNode: Sendable {
         options.canTrust = { WebhookClientConfig($0).problem == nil }
         options.checkTypes = { PolicyTypeCheck(catalogue.current.schema).warnings($0) }
         options.writeDelay = { replica.status.writeDelayMilliseconds }
-        options.isSwitchedOff = { [start = ContinuousClock.now] in TurnDesk.excusesNodes(in: replica, startedAt: start)
-        }
+        options.isAwayAsPlanned = { [start = ContinuousClock.now] in TurnDesk.excuses($0, replica, startedAt: start) }
         options.podRanges = configuration.podRanges
         options.nodeLifecycle = configuration.nodeLifecycle
         options.nodeLifecycle.bootMilliseconds = configuration.nodeLifecycle.startupGracePeriodMilliseconds

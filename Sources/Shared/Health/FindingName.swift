@@ -62,6 +62,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case dnsUnreachable = "dns-unreachable"
     case nodeSetupDiffers = "node-setup-differs"
     case cannotFence = "cannot-fence"
+    case shutdownNotGraceful = "shutdown-not-graceful"
     case nodeTrialUnknown = "node-trial-unknown"
     case nodePortsClosed = "node-ports-closed"
     case nodeStartsNoPods = "node-starts-no-pods"
@@ -90,6 +91,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority
+        case .shutdownNotGraceful: .node
         case .noNodeReady, .nodeDown, .nodeNotReady, .nodePressure, .nodeMissesMaster, .podNetworkUnreachable,
             .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown,
             .kubeletUnreachable, .nodeUnreported, .nodePortsClosed, .nodeStartsNoPods, .nodeReserveLow,

@@ -124,6 +124,11 @@ extension HealthRules {
             return Symptom(
                 .nodeSetupDiffers, name, failure,
                 remedy: "stop the program that undoes the worker's setup; see \(remedies.log(.worker, name: name))")
+        case .shutdown:
+            return Symptom(
+                .shutdownNotGraceful, name, failure,
+                remedy: "on \(name): install dbus, and remove the lower InhibitDelayMaxSec that this shows: "
+                    + "systemd-analyze cat-config systemd/logind.conf")
         case .fencing:
             return Symptom(
                 .cannotFence, name, failure,

@@ -44,6 +44,8 @@ package enum NodeTrial: String, CaseIterable, Sendable {
     case reserves = "ReserveLow"
     /// The pairs with this node whose pod traffic should be encrypted.
     case encryption = "PodTrafficUnencrypted"
+    /// Whether logind delays a shutdown for the worker's whole grace period.
+    case shutdown = "ShutdownNotGraceful"
 
     /// The type of a condition that a Node has, as `False`, only while it is empty or drained.
     package static let occupancy: String = "RunsPods"

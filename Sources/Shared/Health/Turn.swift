@@ -73,6 +73,22 @@ package struct Turn: Hashable, Sendable {
 
     package func isOverdue(at now: Double) -> Bool { now >= due }
 
+    /// The key in a reboot's record for the node whose pods are stopped until its machine is back.
+    package static let rebootingKey: String = "rebooting"
+    /// A machine that planned work has taken down counts as lost when it is this late.
+    private static let returnSeconds: Double = 600
+
+    /// Whether this work explains the node's absence, so that its pods are neither evicted nor fenced. `uptime` is the
+    /// deciding master's, in seconds: it may have been off itself.
+    package func excuses(_ node: String, now: Double, uptime: Double) -> Bool {
+        let hasJustStarted = uptime < Self.returnSeconds
+        return switch purpose {
+        case .powerOff: hasJustStarted || !isOverdue(at: now) || abs(now - began) < Self.returnSeconds
+        case .reboot: record[Self.rebootingKey] == node && (hasJustStarted || now < due + Self.returnSeconds)
+        default: false
+        }
+    }
+
     package var summary: String {
         let places = (holder.isEmpty ? "" : " on \(holder)") + (machine.map { ", at \($0)" } ?? "")
         return "\(reason)\(places), since \(Timestamp.text(began))"

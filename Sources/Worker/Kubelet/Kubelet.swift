@@ -81,16 +81,18 @@ package final class Kubelet: Sendable {
             executor: executor, loop: loop, stats: stats, housekeeping: housekeeping, logger: logger)
         self.housekeeping = housekeeping
         self.eviction = eviction
+        shutdown = configuration.shutdown.map {
+            ShutdownManager($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
+        }
         agent = NodeAgent(
             configuration: configuration, facts: facts, client: client, runtime: runtime, groups: executor.cgroupDriver,
             polledAt: { loop.polledAt }, pressures: { eviction.pressures },
             devices: { executor.devices.counts }, volumesInUse: { executor.driverVolumes.inUse },
             isShuttingDown: { loop.isShuttingDown }, events: executor.events, logger: logger,
             onNode: { executor.cache(node: $0) }, onPodCIDRs: onPodCIDRs,
-            trials: { trials()?.adding(start: executor.startOutcome, loop.occupancy) })
-        shutdown = configuration.shutdown.map {
-            ShutdownManager($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
-        }
+            trials: { [shutdown] in
+                trials()?.adding(start: executor.startOutcome, shutdown: shutdown?.outcome, loop.occupancy)
+            })
         KubeletMetrics.register(in: metrics, loop: loop, nodeName: configuration.nodeName)
         BuildMetrics.register(metrics, labels: ProgramBuild.metricLabels(of: configuration.build))
         ProcessMetrics.register(metrics)
@@ -133,6 +135,9 @@ package final class Kubelet: Sendable {
             group.addTask { [executor] in await executor.images.restore() }
             if agent.reportsTrials { group.addTask { [executor] in await executor.keepTryingStarts() } }
             if let shutdown { group.addTask { await shutdown.run() } }
+            group.addTask { [self] in
+                await PodShutdown(executor: executor, loop: loop, logger: logger).obey(configuration.pauseOrders)
+            }
             if let manifestFolder { group.addTask { await manifestFolder.run() } }
             if let manifestURL { group.addTask { await manifestURL.run() } }
             let resources = PodResources(executor: executor, loop: loop, group: prober.group, logger: logger)

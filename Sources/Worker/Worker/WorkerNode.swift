@@ -238,7 +238,7 @@ package final class WorkerNode: Sendable {
         settings.credentialPluginDirectory = configuration.credentialPluginDirectory
         settings.programs = .ofThisMachine
         settings.imagePullsMax = configuration.imagePullsMax
-        settings.shutdown = configuration.shutdown
+        (settings.shutdown, settings.pauseOrders) = (configuration.shutdown, configuration.pauseOrders)
         settings.reservedProcessors = configuration.reservedProcessors
         settings.topology = configuration.topology
         settings.swapBehavior = configuration.swapBehavior

@@ -14,7 +14,7 @@ package struct Tern: AsyncParsableCommand {
         version: ProgramBuild.version,
         subcommands: [
             VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self, EnvtestCommand.self,
-            GatewayCommand.self, NodeProxyCommand.self
+            GatewayCommand.self, NodeProxyCommand.self, RebootOrderCommand.self
         ],
         groupedSubcommands: Overview.uses.map { CommandGroup(name: $0.title, subcommands: $0.rows.flatMap(\.commands)) }
     )

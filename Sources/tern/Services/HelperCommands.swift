@@ -1,4 +1,5 @@
-// The hidden commands that other parts start: the holder of the API's address, the fencing guard, a drill's canary.
+// The hidden commands that other parts start: the holder of the API's address, the fencing guard, an ordered reboot, a
+// drill's canary.
 import ArgumentParser
 import Drill
 import Glibc
@@ -46,6 +47,17 @@ package struct GuardCommand: ParsableCommand {
         var fenceGuard: FenceGuard = try FenceGuard(watchdog: watchdog, logger: logger)
         try fenceGuard.run { Signals.haveArrived }
     }
+}
+
+package struct RebootOrderCommand: ParsableCommand {
+    package static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "reboot-order", abstract: "Carry out an order to reboot this machine.", shouldDisplay: false)
+
+    @Flag(help: "Switch the machine off instead.") var off: Bool = false
+
+    package init() {}
+
+    package func run() throws { try RebootOrder.carryOut(off ? .powerOff : .reboot) }
 }
 
 package struct CanaryCommand: AsyncParsableCommand {

@@ -208,7 +208,7 @@ package struct WorkerCommand: AsyncParsableCommand {
     private func attachMachine(to configuration: inout WorkerConfiguration, _ logger: Logger) throws {
         let orders: OrderService = OrderService(
             role: .worker, name: configuration.name, dataDirectory: dataDir,
-            authorityFile: configuration.files.authority)
+            authorityFile: configuration.files.authority, pauseOrders: configuration.pauseOrders)
         configuration.control = MachineControl(allowsDrills: drills, orders: orders, logger: logger) {
             [address = configuration.network.nodeAddresses[0]] in
             try MachineControl.unplug(address, seconds: $0, logger)

@@ -54,7 +54,7 @@ struct PeerReportsTests {
     /// The taints that one round gives each node, as `value:effect`. It must change nothing else.
     private func taints(_ nodes: [NodeView], confirmed: Set<String>, evicts: Bool = true) -> [String: [String]] {
         var memory = NodeMemory()
-        let plan = NodeLifecyclePlan(NodeLifecycleOptions(), now: epoch, confirmed: confirmed, evicts: evicts)
+        let plan = NodeLifecyclePlan(NodeLifecycleOptions(), now: epoch, confirmed: confirmed, evicts: { _ in evicts })
         let round = plan.round(nodes, &memory, liveness: { _ in .heard }, pods: { _ in [] })
         var found: [String: [String]] = [:]
         for case .patch(_, let target, let subresource, _, let patch) in round.nodes.flatMap(\.changes) {

@@ -9,7 +9,8 @@ struct FenceLoop: ControllerArea {
     private let loop: Loop
 
     init(_ setup: ControllerSetup) {
-        let fencer: Fencer = Fencer(caches: setup.caches, health: setup.health)
+        let fencer: Fencer = Fencer(
+            caches: setup.caches, health: setup.health, isExcused: setup.options.isAwayAsPlanned)
         caches = setup.caches
         loop = Loop(
             "fencing-controller", setup,
@@ -44,6 +45,7 @@ private struct Fencer: Sendable {
 
     let caches: Caches
     let health: Locked<NodeHealth>
+    let isExcused: @Sendable (_ node: String) -> Bool
     let nodes: Locked<[String: Standing]> = Locked([:])
 
     func reconcile(_ node: String, _ leader: ActingLeader) async -> ReconcileResult {
@@ -85,7 +87,7 @@ private struct Fencer: Sendable {
         if case .suspected(var evidence) = standing {
             let verdict: FenceCase.Verdict = evidence.weigh(lease: lease, witnesses: witnesses, began: began)
             if verdict != .void { nodes.withLock { [evidence] in $0[node] = .suspected(evidence) } }
-            guard verdict == .stopped, !waiting.isEmpty else { return removals }
+            guard verdict == .stopped, !waiting.isEmpty, !isExcused(node) else { return removals }
             var patch: JSON = ["metadata": ["resourceVersion": .string(lease.resourceVersion)]]
             patch[note: .fenced] = Array(fenced.suffix(max(Self.formerPodsMax, doomed.count))) + waiting
             return removals + [.patch(.leases, Target(lease), .merge, patch)]

@@ -52,11 +52,11 @@ package struct NodeLifecyclePlan: Sendable {
     /// The nodes whose machines other workers no longer reach.
     let confirmed: Set<String>
     /// Whether a node may get a new NoExecute taint.
-    let evicts: Bool
+    let evicts: @Sendable (_ node: String) -> Bool
 
     package init(
         _ options: NodeLifecycleOptions, now: Int64, booting: Set<String> = [], confirmed: Set<String> = [],
-        evicts: Bool = true
+        evicts: @escaping @Sendable (_ node: String) -> Bool = { _ in true }
     ) {
         (self.booting, self.confirmed, self.evicts) = (booting, confirmed, evicts)
         self.options = options
@@ -199,7 +199,7 @@ package struct NodeLifecyclePlan: Sendable {
             $0.taint.effect == "NoExecute" && ($0.taint.key == Self.notReady || $0.taint.key == Self.unreachable)
         }
         if isTainted || node.isConfirmedLost { evictionLimiter.exempt(node.name) }
-        if !isTainted, !evicts || (node.ready != "False" && booting.contains(node.name)) { return false }
+        if !isTainted, !evicts(node.name) || (node.ready != "False" && booting.contains(node.name)) { return false }
         return evictionLimiter.allowsEviction(node.name, in: node.zoneKey, now: now, options)
     }
 

@@ -120,7 +120,7 @@ struct NodeLoops: ControllerArea {
             let missed: [String] = nodes.filter { liveness[$0.name] == .lost && $0.ready != "Unknown" }.map(\.name)
             news.withLock { $0.missed = missed }
             let plan = NodeLifecyclePlan(
-                settings, now: now, booting: booting, confirmed: confirmed, evicts: !options.isSwitchedOff())
+                settings, now: now, booting: booting, confirmed: confirmed, evicts: { !options.isAwayAsPlanned($0) })
             let round = memory.withLock { memory in
                 plan.round(
                     nodes, &memory, liveness: { liveness[$0] ?? .heard },

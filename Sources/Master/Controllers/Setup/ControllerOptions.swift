@@ -41,8 +41,8 @@ package struct ControllerOptions: Sendable {
     package var monitor: LoopMonitor = LoopMonitor()
     /// The longest time that a recent write took in the store, in milliseconds.
     package var writeDelay: @Sendable () -> Int64 = { 0 }
-    /// Whether the cluster is being switched off or on as a whole. No node then gets a taint that evicts its pods.
-    package var isSwitchedOff: @Sendable () -> Bool = { false }
+    /// Whether planned work has taken this node's machine down. Its pods are then neither evicted nor fenced.
+    package var isAwayAsPlanned: @Sendable (_ node: String) -> Bool = { _ in false }
     /// Whether planned work has the cluster's turn. No replica moves for the sake of spreading meanwhile.
     package var isTurnHeld: @Sendable () -> Bool = { false }
     /// Milliseconds since 1970.

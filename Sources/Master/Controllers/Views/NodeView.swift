@@ -56,6 +56,8 @@ package final class NodeView: Sendable {
     package let labels: [String: String]
     package let taints: [TimedTaint]
     package let unschedulable: Bool
+    /// Whether planned work has cordoned it.
+    let hasTurnCordon: Bool
     package let podCIDRs: [String]
     /// The IP family of each of `podCIDRs`; nil for one that cannot be parsed.
     let podFamilies: [IPFamily?]
@@ -93,6 +95,7 @@ package final class NodeView: Sendable {
         labels = json.labels
         taints = (json["spec", "taints"]?.elements ?? []).map { TimedTaint($0) }
         unschedulable = json["spec", "unschedulable"]?.bool ?? false
+        hasTurnCordon = TurnCordon.isSet(on: json)
         let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
         podFamilies = podCIDRs.map { CIDR($0)?.family }

@@ -15,8 +15,6 @@ package struct TurnDesk: Sendable {
 
     private static let key: Key = Key(Turn.path)
     private static let attemptsMax: Int = 5
-    /// A machine that has not returned from a power-off after this time counts as lost.
-    private static let returnSeconds: Double = 600
 
     private let replica: Replica
     private let peers: MasterPeers
@@ -34,10 +32,10 @@ package struct TurnDesk: Sendable {
 
     package static func isHeld(in replica: Replica) -> Bool { stored(in: replica).turn != nil }
 
-    /// Whether nodes may be away because the cluster is being switched off, or was until this master started.
-    package static func excusesNodes(in replica: Replica, startedAt: ContinuousClock.Instant) -> Bool {
-        guard let turn = stored(in: replica).turn, turn.purpose == .powerOff else { return false }
-        return .now - startedAt < .seconds(returnSeconds) || abs(Timestamp.nowSeconds() - turn.began) < returnSeconds
+    /// See `Turn.excuses`. `startedAt` is this master's start.
+    package static func excuses(_ node: String, _ replica: Replica, startedAt: ContinuousClock.Instant) -> Bool {
+        let uptime = (ContinuousClock.now - startedAt) / .seconds(1)
+        return stored(in: replica).turn?.excuses(node, now: Timestamp.nowSeconds(), uptime: uptime) == true
     }
 
     /// `own` gives this master's answer to `/tern/status`.
@@ -129,7 +127,19 @@ package struct TurnDesk: Sendable {
         return machine.lowercased()
     }
 
-    private func spare(without machine: String, _ own: () -> JSON) async -> Spare {
+    /// The master on the machine with this name, which may be that of its node.
+    private func master(on machine: String) -> String? {
+        let record = replica.view().get(StoreKey.object(.nodes, namespace: nil, name: machine.lowercased()))
+        let nodes: [JSON] = [record].compactMap { record -> JSON? in
+            guard let record else { return .none }
+            return StoredObject(record.value, revision: record.modRevision)?.tree(GroupVersionKind("", "v1", "Node"))
+        }
+        let masters = Dictionary(peers.members.map { ($0.name, $0.host) }) { first, _ in first }
+        return MachineNames(machine, masters: masters, nodes: nodes)?.master
+    }
+
+    private func spare(without name: String, _ own: () -> JSON) async -> Spare {
+        let machine = master(on: name) ?? name
         var statuses = await peers.query("/tern/status?\(HealthWatch.roundParameter)=1", timeout: .milliseconds(2500))
         let status = replica.status
         statuses[status.name] = own()

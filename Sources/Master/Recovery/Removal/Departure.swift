@@ -8,7 +8,7 @@ import System
 package struct Departure: Hashable, Sendable {
     /// The folders in which Tern keeps credentials. An operator's own files may lie there too, and stay.
     package enum Folder: Sendable {
-        case data, settings, backups
+        case data, settings
 
         /// Whether Tern made this entry. Copies that a command has set aside have a suffix.
         package func owns(_ entry: String) -> Bool {
@@ -18,7 +18,6 @@ package struct Departure: Hashable, Sendable {
                 if ["worker", "cluster-flags", "offsite", "restoring", "quotas.json"].contains(entry) { return true }
                 names = ["pki", "store", "adoption", "join-progress", "last-drill.json"]
             case .settings: names = ["kubeconfig", "super-admin.conf", "master.env", "worker.env"]
-            case .backups: return entry.starts(with: #/\.?tern-\d{8}T\d{6}Z\.tar\.gz/#)
             }
             return names.contains { entry == $0 || entry.hasPrefix("\($0).") }
         }

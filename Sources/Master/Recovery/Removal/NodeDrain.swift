@@ -1,11 +1,35 @@
-// Moves the pods off a node that is to be removed or rebooted. A replica is evicted only when its replacement is ready,
-// and evictions respect disruption budgets. A drain that fails leaves the node as schedulable as it was.
+// Moves the pods off a node that is to be removed or rebooted, and that its caller has cordoned. A replica is evicted
+// only when its replacement is ready. Disruption budgets count for evictions, and for the pods that stay and pause.
 import API
+import Health
+import Kinds
 import Objects
 
 package struct NodeDrain: Sendable {
     package struct Timeout: Error, CustomStringConvertible {
         package let description: String
+    }
+
+    package enum Goal: Sendable {
+        /// All pods leave.
+        case removal
+        /// The pods with a `PodAnchor` stay.
+        case reboot
+        /// All pods stay, because no other node takes them.
+        case rebootWithoutRefuge
+    }
+
+    /// Something of the node that no other node will have.
+    package enum Loss: Hashable, Sendable, CustomStringConvertible {
+        case volume(String, node: String)
+        case pod(String, PodAnchor)
+
+        package var description: String {
+            switch self {
+            case .volume(let name, let node): "the PersistentVolume \(name) exists only on \(node)"
+            case .pod(let name, let anchor): "the pod \(name) \(anchor.explanation)"
+            }
+        }
     }
 
     /// A replica is evicted without a ready replacement after this time, or after half of the drain's.
@@ -16,65 +40,77 @@ package struct NodeDrain: Sendable {
 
     package init(_ node: JSON, _ client: any ObjectClient) { (self.node, self.client) = (node, client) }
 
-    /// Pods of DaemonSets and static pods belong to their machine, and end with it.
-    package static func mustMove(_ pod: JSON) -> Bool {
-        pod.controllerReference?["kind"] != "DaemonSet" && pod.annotations[ComponentPod.mirror] == nil
-            && !["Succeeded", "Failed"].contains(pod["status", "phase"]?.string)
-    }
-
-    /// Describes the pods and volumes of the node that no other node will have.
-    package static func losses(of node: JSON, pods: [JSON], volumes: [JSON]) -> [String] {
-        let label: String = "kubernetes.io/hostname"
-        let names: [JSON] = [.string(node.labels[label] ?? node.name)]
-        let pinned: [JSON] = volumes.filter { volume in
-            let terms: [JSON] = volume["spec", "nodeAffinity", "required", "nodeSelectorTerms"]?.elements ?? []
-            return terms.count == 1
-                && terms[0][list: "matchExpressions"].contains {
-                    $0[text: "key"] == label && $0[text: "operator"] == "In" && $0[list: "values"] == names
-                }
+    /// The pods that a reboot leaves on the node, each with the reason.
+    package func anchoredPods() async throws(StatusError) -> [(pod: JSON, anchor: PodAnchor)] {
+        var anchored: [(pod: JSON, anchor: PodAnchor)] = []
+        for pod in try await pods() where !pod.isBeingDeleted {
+            if let anchor = try await PodAnchor.of(pod, on: node, client) { anchored.append((pod, anchor)) }
         }
-        let unowned: [JSON] = pods.filter { mustMove($0) && $0.controllerReference == .none && !$0.isBeingDeleted }
-        return pinned.map { "the PersistentVolume \($0.name) exists only on \(node.name)" }
-            + unowned.map { "the pod \($0.namespace)/\($0.name) has no controller that would replace it" }
+        return anchored
     }
 
-    package func losses() async throws(StatusError) -> [String] {
+    package func losses() async throws(StatusError) -> [Loss] {
         let volumes: [JSON] = try await client.list(.persistentVolumes, namespace: nil, ListOptions()).items
-        return Self.losses(of: node, pods: try await pods(), volumes: volumes)
+        let pods: [Loss] = try await anchoredPods().map { .pod(Self.name($0.pod), $0.anchor) }
+        return volumes.filter { PodAnchor.isPinned($0, to: node) }.map { .volume($0.name, node: node.name) } + pods
     }
 
-    /// Returns when the pods are gone and `next` has succeeded.
-    package func run(seconds: Int, then next: () async throws -> Void) async throws {
-        try await setUnschedulable(true)
-        do {
-            try await evictAll(seconds: seconds)
-            try await next()
-        } catch {
-            try await setUnschedulable(node["spec", "unschedulable"]?.bool == true)
-            throw error
-        }
-    }
-
-    private func evictAll(seconds: Int) async throws {
+    /// Returns when the pods that were to leave at its start are gone, and the budgets of the anchored ones allow their
+    /// pause. It does not wait for later pods, because a workload may put each new one on this node again.
+    package func run(for goal: Goal, seconds: Int) async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
+        let all: Set<String> = goal == .rebootWithoutRefuge ? [] : Set(try await pods().map(\.uid))
+        let staying: Set<String> = goal == .removal ? [] : Set(try await anchoredPods().map(\.pod.uid))
+        // No pod is evicted for a reboot that a budget forbids anyway.
+        if goal != .removal { try await wait(until: deadline, seconds, for: refusedPauses) }
         let patience: ContinuousClock.Instant = .now + min(Self.replacementWait, .seconds(seconds) / 2)
-        while true {
-            var waiting: [String] = []
-            for pod in try await pods() where Self.mustMove(pod) {
-                if .now < patience, try await awaitsReplacement(pod) {
-                    waiting.append("\n  \(pod.namespace)/\(pod.name): its replacement is not ready")
-                    continue
-                }
-                waiting.append("\n  \(pod.namespace)/\(pod.name): \(await evict(pod) ?? "it is ending")")
-            }
-            if waiting.isEmpty { return }
+        let leaving: Set<String> = all.subtracting(staying)
+        try await wait(until: deadline, seconds) { try await evict(leaving, patience: patience) }
+        // The evictions may have used the same budgets.
+        if goal != .removal { try await wait(until: deadline, seconds, for: refusedPauses) }
+    }
+
+    /// Repeats a step until it returns no obstacle.
+    private func wait(
+        until deadline: ContinuousClock.Instant, _ seconds: Int, for step: () async throws -> [String]
+    ) async throws {
+        while case let obstacles = try await step(), !obstacles.isEmpty {
             guard .now < deadline else {
                 throw Timeout(
-                    description: "\(node.name) stays as it is, because pods did not leave it within \(seconds) s:"
-                        + waiting.joined())
+                    description: "\(node.name) stays as it is, because these pods could not go within \(seconds) s:"
+                        + obstacles.map { "\n  \($0)" }.joined())
             }
             try await Task.sleep(for: .seconds(1))
         }
+    }
+
+    /// Takes the next step for each of these pods, and describes those that are still there.
+    private func evict(_ uids: Set<String>, patience: ContinuousClock.Instant) async throws -> [String] {
+        var waiting: [String] = []
+        for pod in try await pods() where uids.contains(pod.uid) {
+            if .now < patience, try await awaitsReplacement(pod) {
+                waiting.append("\(Self.name(pod)): its replacement is not ready")
+            } else {
+                waiting.append("\(Self.name(pod)): \(await evict(pod) ?? "it is ending")")
+            }
+        }
+        return waiting
+    }
+
+    /// Describes the anchored pods whose budgets would refuse to evict them all together.
+    private func refusedPauses() async throws -> [String] {
+        var refusals: [String] = []
+        let pods: [JSON] = try await anchoredPods().map(\.pod).filter { !PodEviction.isNotDisruptive($0) }
+        for (namespace, pods) in Dictionary(grouping: pods, by: \.namespace) {
+            var budgets = try await client.list(.podDisruptionBudgets, namespace: namespace, ListOptions()).items
+            for pod in pods {
+                do throws(StatusError) {
+                    guard let used = try EvictionBudget.budgetAfterEvicting(pod, budgets, now: 0) else { continue }
+                    budgets = budgets.map { $0.name == used.name ? used : $0 }
+                } catch { refusals.append("\(Self.name(pod)) would pause: \(error.message)") }
+            }
+        }
+        return refusals.sorted()
     }
 
     /// Asks for the replacement of a replica that serves, and returns whether that is still awaited.
@@ -100,13 +136,14 @@ package struct NodeDrain: Sendable {
         } catch { return error.message }
     }
 
-    private func pods() async throws(StatusError) -> [JSON] {
-        try await client.list(.pods, namespace: nil, ListOptions(fieldSelector: "spec.nodeName=\(node.name)")).items
-    }
+    private static func name(_ pod: JSON) -> String { "\(pod.namespace)/\(pod.name)" }
 
-    private func setUnschedulable(_ value: Bool) async throws(StatusError) {
-        _ = try await client.patch(
-            .nodes, namespace: nil, name: node.name, subresource: nil, type: .merge,
-            ["spec": ["unschedulable": value ? true : .null]])
+    /// Without finished pods, and without those of DaemonSets and static pods, which belong to their machine.
+    private func pods() async throws(StatusError) -> [JSON] {
+        let options = ListOptions(fieldSelector: "spec.nodeName=\(node.name)")
+        return try await client.list(.pods, namespace: nil, options).items.filter { pod in
+            pod.controllerReference?["kind"] != "DaemonSet" && pod.annotations[ComponentPod.mirror] == nil
+                && !["Succeeded", "Failed"].contains(pod["status", "phase"]?.string)
+        }
     }
 }

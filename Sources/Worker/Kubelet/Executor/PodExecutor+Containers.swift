@@ -344,6 +344,7 @@ extension PodExecutor {
             logger.notice("pod \(context.pod.namespace)/\(context.pod.name): \(Self.killMessage(reason, name))")
         }
         let startedAt = Clock.steady()
+        if context.isPaused { await noteInterruption(of: id, context.spec) }
         if reason != .podEndsAfterHook { _ = await runPreStopHook(name, id, graceSeconds, context) }
         let elapsedSeconds = (Clock.steady() &- startedAt) / .second
         await stop(id, graceSeconds: max(Self.graceSecondsMin, graceSeconds - elapsedSeconds))

@@ -59,6 +59,8 @@ extension PodExecutor {
             try Files.remove(logLink(status.id, status.name, pod))
             try Files.remove(
                 messages.path(podUID: pod.uid, container: status.name, attempt: status.attempt))
+            try Files.remove(
+                messages.interruptionPath(podUID: pod.uid, container: status.name, attempt: status.attempt))
         } catch {
             logger.warning(
                 "failed to remove a dead container's log", metadata: ["id": "\(status.id)", "error": "\(error)"])
@@ -78,6 +80,10 @@ extension PodExecutor {
     /// Frees what an ended pod holds. Its containers and logs stay.
     func release(_ context: PodContext) async -> PodOutcome {
         do {
+            if context.isPaused {
+                try await releaseForPause(context.spec.uid)
+                return .released
+            }
             try await releaseHoldings(context.spec.uid)
             dropCachedState(context.spec.uid)
             try await removeCgroups(uid: context.spec.uid)

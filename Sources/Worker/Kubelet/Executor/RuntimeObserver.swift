@@ -94,7 +94,9 @@ final class RuntimeObserver: Sendable {
         var status = try await runtime.containerStatus(id)
         status.runtime = try await runtimeName()
         if status.state == .exited { status.message = messages.message(of: status) }
-        return ObservedContainer(status: status, sandboxID: sandboxID)
+        var observed = ObservedContainer(status: status, sandboxID: sandboxID)
+        observed.isInterrupted = status.state == .exited && messages.isInterrupted(status)
+        return observed
     }
 }
 
@@ -113,6 +115,17 @@ struct TerminationMessages: Sendable {
     /// The file on this machine that a container sees as its termination message path.
     func path(podUID: String, container: String, attempt: UInt32) -> String {
         "\(rootDirectory)/pods/\(podUID)/containers/\(container)/\(attempt)"
+    }
+
+    /// The file beside it that has the container's ID if a pause has stopped the container. No container sees it.
+    func interruptionPath(podUID: String, container: String, attempt: UInt32) -> String {
+        path(podUID: podUID, container: container, attempt: attempt) + ".interrupted"
+    }
+
+    func isInterrupted(_ status: ContainerStatus) -> Bool {
+        guard let uid = status.labels[PodLabels.podUID] else { return false }
+        let file = interruptionPath(podUID: uid, container: status.name, attempt: status.attempt)
+        return read(file, limit: Self.bytesMax) == status.id
     }
 
     /// Returns the runtime's message for an exited container, followed by the container's termination message.

@@ -18,9 +18,10 @@ package struct TrialReport: Equatable, Sendable {
     }
 
     /// With the parts that the kubelet knows itself.
-    func adding(start: TrialOutcome, _ occupancy: Occupancy?) -> TrialReport {
+    func adding(start: TrialOutcome, shutdown: TrialOutcome?, _ occupancy: Occupancy?) -> TrialReport {
         var report: TrialReport = self
         (report.outcomes[.podStart], report.occupancy) = (start, occupancy)
+        report.outcomes[.shutdown] = shutdown
         return report
     }
 

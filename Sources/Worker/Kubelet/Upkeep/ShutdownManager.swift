@@ -1,7 +1,8 @@
-// Graceful node shutdown: delays the machine's shutdown until the node's pods have terminated in priority order.
-// Each pod leaves its Services before it is stopped, and a replica first waits for its replacement.
-// Without systemd-logind the worker still runs, and pods stop with the machine.
+// Graceful node shutdown: delays the machine's shutdown until `PodShutdown` has stopped the node's pods. It uses as much
+// time as systemd-logind allows, and reports if that is less than the plan's. Without logind the worker still runs, and
+// pods stop with the machine.
 import API
+import Health
 import Logging
 import NodeHost
 import Pods
@@ -11,18 +12,18 @@ import System
 package final class ShutdownManager: Sendable {
     private static let initialRetryDelay: Nanoseconds = .second
     private static let maxRetryDelay: Nanoseconds = .seconds(60)
-    private static let checkInterval: Duration = .milliseconds(100)
-    /// An order to switch the cluster off is void after this time.
-    private static let clusterOffSeconds: Int64 = 600
+    /// Another package may change logind's limit at any time, so it is read again at this interval.
+    private static let limitInterval: Duration = .seconds(60)
     /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
 
-    /// The groups of pods by priority, and the time that each group gets to stop.
     private let plan: ShutdownPlan
     private let logind: Logind
     private let executor: PodExecutor
     private let loop: KubeletLoop
     private let logger: Logger
+    /// For how many seconds logind delays a shutdown, or why it does not; nil before its first answer.
+    private let delay: Mutex<Result<Int64, BusError>?> = Mutex(nil)
 
     package init(
         _ plan: ShutdownPlan, logind: Logind, executor: PodExecutor, loop: KubeletLoop, logger: Logger
@@ -34,6 +35,17 @@ package final class ShutdownManager: Sendable {
         self.logger = logger
     }
 
+    /// Whether a shutdown would leave the pods their time; nil while that is not known.
+    package var outcome: TrialOutcome? {
+        switch delay.withLock({ $0 }) {
+        case nil: nil
+        case .success(plan.seconds): .passed
+        case .success(let seconds):
+            .failed("systemd-logind gives its pods \(seconds) s to stop at a shutdown, and not \(plan.seconds) s")
+        case .failure(let error): .failed("a shutdown would not wait for its pods: \(error)")
+        }
+    }
+
     /// Runs until the task is cancelled.
     package func run() async {
         var retryDelay = Self.initialRetryDelay
@@ -42,6 +54,7 @@ package final class ShutdownManager: Sendable {
                 try await watch()
                 retryDelay = Self.initialRetryDelay
             } catch {
+                delay.withLock { $0 = .failure(BusError("\(error)")) }
                 logger.warning("graceful node shutdown is unavailable", metadata: ["error": "\(error)"])
             }
             do { try await Task.sleep(for: .nanoseconds(retryDelay)) } catch { return }
@@ -49,10 +62,25 @@ package final class ShutdownManager: Sendable {
         }
     }
 
-    /// Holds logind's inhibitor lock, and terminates the pods when a shutdown begins. Runs until the watch ends.
-    private func watch() async throws {
+    private func learnDelay() async throws {
         let (logind, seconds) = (logind, plan.seconds)
-        try await TimedFileOperation.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }
+        let granted = try await TimedFileOperation.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }
+        delay.withLock { $0 = .success(granted) }
+    }
+
+    private func keepLearningDelay() async {
+        while true {
+            do { try await Task.sleep(for: Self.limitInterval) } catch { return }
+            do { try await learnDelay() } catch { logger.warning("logind's limit is unknown: \(error)") }
+        }
+    }
+
+    /// Holds logind's inhibitor lock, and stops the pods when a shutdown begins. Runs until the watch ends.
+    private func watch() async throws {
+        try await learnDelay()
+        let learner = Task { await keepLearningDelay() }
+        defer { learner.cancel() }
+        let logind = logind
         var inhibitorLock: InhibitorLock?
         let (events, continuation) = AsyncStream.makeStream(of: Logind.ShutdownEvent.self)
         let shouldStop = Flag()
@@ -68,18 +96,13 @@ package final class ShutdownManager: Sendable {
             case .watching: break
             case .shutdown:
                 recordEvent("Shutdown manager detected shutdown event")
-                let keepsPods = isClusterOff
-                // A pod that is not known to run would be held back as a new one.
-                if await !loop.awaitPods() {
-                    logger.warning("the node's pods are not all known, so some may end abruptly")
-                }
-                if !keepsPods { loop.update(isShuttingDown: true) }
-                await terminatePods(keepsPods: keepsPods)
+                await stopPods()
                 // Release the lock, so that the shutdown proceeds.
                 inhibitorLock = nil
                 continue
             case .cancellation:
                 recordEvent("Shutdown manager detected shutdown cancellation")
+                executor.configuration.pauseOrders.cancelShutdown()
                 loop.update(isShuttingDown: false)
             }
             // Take the inhibitor lock only after the watch has started, so that no delayed shutdown goes unnoticed.
@@ -91,92 +114,13 @@ package final class ShutdownManager: Sendable {
         try await watcher.value
     }
 
-    private var isClusterOff: Bool {
-        do throws(FileError) {
-            let orderedAt = Int64(try Files.text(ShutdownPlan.clusterOffFile)) ?? 0
-            return Clock.steady() &- orderedAt < .seconds(Self.clusterOffSeconds)
-        } catch {
-            if !error.isMissing { logger.warning("the pods end as at any shutdown, because of this error: \(error)") }
-            return false
-        }
-    }
-
-    /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
-    private func terminatePods(keepsPods: Bool) async {
-        // The node is NotReady from now on, so replicas of later groups would be evicted before their turn.
-        let later = await loop.query { [plan] pods in
-            pods.started.compactMap { pods.life($0) }.filter {
-                plan.group(of: $0.spec.priority) > 0 && Replacement.applies(to: $0.apiPod) && Self.isListedAsReady($0)
-            }.map(\.apiPod)
-        }
-        for pod in keepsPods ? [] : later ?? [] {
-            Task { await askForReplacement(of: pod, by: Clock.steady() &+ .seconds(plan.seconds)) }
-        }
-        for (i, group) in plan.groups.enumerated() {
-            let plan = plan
-            let pods = await loop.query { pods in
-                pods.started.filter { pods.life($0).map { plan.group(of: $0.spec.priority) == i } ?? false }
-            }
-            guard let pods, !pods.isEmpty else { continue }
-            logger.notice("terminating pods before the shutdown", metadata: ["pods": "\(pods.count)"])
-            let deadline = Clock.steady() &+ .seconds(group.seconds)
-            await withTaskGroup(of: Void.self) { tasks in
-                for uid in pods {
-                    tasks.addTask { [self] in
-                        if keepsPods {
-                            loop.change { $0.pause(uid, graceSeconds: group.seconds) }
-                        } else {
-                            await leaveServices(uid, by: deadline &- .seconds(group.seconds) / 2)
-                            let secondsLeft = (deadline &- Clock.steady() &+ .second / 2) / .second
-                            loop.evict(uid, ShutdownPlan.terminationCause(seconds: max(0, secondsLeft)))
-                        }
-                        await wait(for: uid, until: deadline, while: \.delaysShutdown)
-                    }
-                }
-            }
-        }
-    }
-
-    /// Returns when the pod gets no more new connections, or at the deadline.
-    private func leaveServices(_ uid: String, by deadline: Nanoseconds) async {
-        guard let life = await loop.query({ $0.life(uid) }) ?? nil, !life.isEnding else { return }
-        // A pod that is not ready yet must not join a Service while it ends.
-        guard Self.isListedAsReady(life) else { return loop.change { $0.withdraw(uid) } }
-        if Replacement.applies(to: life.apiPod), await askForReplacement(of: life.apiPod, by: deadline) {
-            await wait(for: uid, until: deadline &- 2 * ShutdownPlan.spreadTime) {
-                Replacement(of: $0.apiPod) != .ready
-            }
-        }
-        loop.change { $0.withdraw(uid) }
-        await wait(for: uid, until: deadline &- ShutdownPlan.spreadTime, while: Self.isListedAsReady)
-        let spread = min(deadline, Clock.steady() &+ ShutdownPlan.spreadTime)
-        await wait(for: uid, until: spread) { _ in true }
-    }
-
-    @Sendable private static func isListedAsReady(_ life: PodLife) -> Bool {
-        life.apiPod["status", "conditions"]?.elements.contains { $0["type"] == "Ready" && $0["status"] == "True" }
-            == true
-    }
-
-    /// Returns whether the masters have the request.
-    private func askForReplacement(of pod: JSON, by deadline: Nanoseconds) async -> Bool {
-        let request = Task { [client = executor.client] in try await client.askForReplacement(of: pod) }
-        let timer = Task {
-            try await Task.sleep(for: .nanoseconds(max(0, deadline &- Clock.steady()) / 2))
-            request.cancel()
-        }
-        defer { timer.cancel() }
-        guard case .failure(let error) = await request.result else { return true }
-        logger.warning("\(pod.namespace)/\(pod.name) ends without waiting for a replacement: \(error)")
-        return false
-    }
-
-    private func wait(
-        for uid: String, until deadline: Nanoseconds, while holds: @escaping @Sendable (PodLife) -> Bool
-    ) async {
-        while Clock.steady() < deadline, await loop.query({ $0.life(uid).map(holds) ?? false }) == true {
-            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
-        }
+    private func stopPods() async {
+        var seconds = plan.seconds
+        if case .success(let granted) = delay.withLock({ $0 }) { seconds = granted }
+        let now = Clock.steady()
+        let keepsAll = executor.configuration.pauseOrders.beginShutdown(now: now)
+        await PodShutdown(executor: executor, loop: loop, logger: logger)
+            .stopAll(plan, by: now &+ .seconds(seconds), keepsAll: keepsAll)
     }
 
     private func recordEvent(_ message: String) {

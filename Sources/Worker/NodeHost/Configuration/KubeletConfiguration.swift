@@ -61,6 +61,7 @@ package struct KubeletConfiguration: Sendable {
     /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package var shutdown: ShutdownPlan?
     package var logind = Logind()
+    package var pauseOrders: PauseOrders = PauseOrders()
     package var limits = NodeLimits()
     package var cloud = CloudProviderSettings()
     /// The limit on the processes and threads of one pod; 0 for no limit.
@@ -153,7 +154,7 @@ extension KubeletConfiguration {
             "reservedMemory": .array(topology.reservedMemoryJSON),
             "memorySwap": ["swapBehavior": .string(swapBehavior.rawValue)],
             "shutdownGracePeriod": .string("\(shutdown?.seconds ?? 0)s"),
-            "shutdownGracePeriodCriticalPods": .string("\(shutdown?.groups.last?.seconds ?? 0)s"),
+            "shutdownGracePeriodCriticalPods": .string("\(shutdown?.criticalSeconds ?? 0)s"),
             "serializeImagePulls": .bool(imagePullsMax == 1),
             "maxParallelImagePulls": imagePullsMax.map { .int(Int64($0)) } ?? .null,
             "imagePullCredentialsVerificationPolicy": "NeverVerifyPreloadedImages",

@@ -40,24 +40,31 @@ package struct Logind: Sendable {
         return microseconds
     }
 
-    /// Ensures that logind allows a shutdown to be delayed for `seconds`, raising `InhibitDelayMaxSec` if necessary.
-    package func allowDelay(seconds: Int64) throws {
+    /// Asks logind to allow a delay of `seconds`, and returns the seconds that it allows, up to these.
+    package func allowDelay(seconds: Int64) throws -> Int64 {
         let connection = try BusConnection(bus)
-        let neededMicroseconds = UInt64(max(0, seconds)) * 1_000_000
-        guard try maxDelayMicroseconds(connection) < neededMicroseconds else { return }
+        func granted() throws -> Int64 { min(seconds, Int64(try maxDelayMicroseconds(connection) / 1_000_000)) }
+        // The last drop-in by name wins, and that of unattended-upgrades begins with "u".
+        let path = settings + "/zz-tern.conf"
+        let text = "# Written by the Tern worker for --shutdown-grace-period.\n[Login]\nInhibitDelayMaxSec=\(seconds)\n"
+        guard try granted() < seconds else { return seconds }
         try Files.makeDirectory(settings)
-        try Files.write(
-            "# Written by the Tern worker for --shutdown-grace-period.\n[Login]\nInhibitDelayMaxSec=\(seconds)\n",
-            to: settings + "/99-kubelet.conf")
+        if try !Files.exists(path) || Files.text(path) != text { try Files.write(text, to: path) }
         // SIGHUP makes logind reload its settings.
         _ = try connection.call(
             "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", "KillUnit",
             [.string("systemd-logind.service"), .string("all"), .int(SIGHUP)])
-        for _ in 0..<Self.reloadChecks {
-            if try maxDelayMicroseconds(connection) >= neededMicroseconds { return }
-            usleep(Self.reloadCheckMicroseconds)
-        }
-        throw BusError("systemd-logind does not allow a delay of \(seconds) seconds")
+        for _ in 0..<Self.reloadChecks where try granted() < seconds { usleep(Self.reloadCheckMicroseconds) }
+        return try granted()
+    }
+
+    /// Whether a program forbids a shutdown now, as APT does while it installs packages.
+    package func isShutdownBlocked() throws -> Bool {
+        let reply = try BusConnection(bus).call(
+            Self.service, Self.path, "org.freedesktop.DBus.Properties", "Get",
+            [.string(Self.interface), .string("BlockInhibited")])
+        guard case .variant(.string(let kinds))? = reply.first else { throw BusError("BlockInhibited is not a text") }
+        return kinds.split(separator: ":").contains("shutdown")
     }
 
     /// Takes an inhibitor lock.

@@ -111,6 +111,7 @@ package struct WorkerConfiguration: Sendable {
     package var podProcessesMax: Int64 = 0
     /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package private(set) var shutdown: ShutdownPlan?
+    package let pauseOrders: PauseOrders = PauseOrders()
     /// The image credential providers. Their executables are in `credentialPluginDirectory`.
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""
@@ -309,12 +310,4 @@ extension WorkerConfiguration {
 /// Detects whether the machine has swap enabled.
 package enum MachineSwap {
     package static var isOn: Bool { (MachineFacts.memory("SwapTotal:") ?? 0) > 0 }
-}
-
-extension WorkerConfiguration {
-    /// Tells this machine's worker that the shutdown which follows is one of the whole cluster.
-    package static func keepPodsAtShutdown() throws {
-        try Files.makeDirectory(Files.parent(of: ShutdownPlan.clusterOffFile))
-        try Files.write("\(Clock.steady())", to: ShutdownPlan.clusterOffFile)
-    }
 }

@@ -40,6 +40,8 @@ package struct DriverLedger: Sendable, Equatable {
 
     func hasUser(_ pod: String) -> Bool { users.values.contains { $0.contains(pod) } }
 
+    var hasUnusedStaged: Bool { staged.contains { !isUsed($0) } }
+
     package func isUsed(_ volume: String) -> Bool { users[volume] != nil }
 
     private mutating func dropAttachmentIfUnused(_ volume: String) {

@@ -267,8 +267,9 @@ package final class DriverVolumes: Sendable {
 // Unpublishing and unstaging.
 extension DriverVolumes {
     /// Unpublishes a pod's volumes, and unstages those that no other pod uses. The pod's containers must have stopped.
-    /// If it throws, a volume is still published, and the call must be repeated.
-    package func release(uid: String) async throws {
+    /// If it throws, a volume is still published, and the call must be repeated. A driver deletes an inline volume when
+    /// it unpublishes it, so a pod that will run again `keepsInline`.
+    package func release(uid: String, keepsInline: Bool = false) async throws {
         guard DriverPaths.isSafePathComponent(uid) else { return }
         let publishedVolumes = try paths.published(to: uid, on: nodeName) { error in
             logger.error("failed to read the record of a volume", metadata: ["error": "\(error)"])
@@ -277,7 +278,7 @@ extension DriverVolumes {
             // Unmount the subPath bind mounts first, because they would keep the volume busy.
             for path in try Files.mountPoints(below: paths.subPaths(of: uid)).reversed() { try Files.unmount(path) }
         }
-        for (directory, record) in publishedVolumes {
+        for (directory, record) in publishedVolumes where !keepsInline || record?.isEphemeral == false {
             guard let record else {
                 // The driver is unknown, so the volume is unmounted without it.
                 try DriverPaths.unmountAndRemove(directory)
@@ -311,6 +312,9 @@ extension DriverVolumes {
         }
         for (_, record) in stagedVolumes where needsUnstaging(record) { await unstageInTurn(record) }
     }
+
+    /// Whether a volume is staged although no pod uses it.
+    package var awaitsUnstaging: Bool { state.withLock { $0.ledger.hasUnusedStaged } }
 
     private func needsUnstaging(_ record: DriverRecord) -> Bool {
         let isUsed: Bool = state.withLock { $0.ledger.isUsed(record.key) }

@@ -167,8 +167,11 @@ package struct ConfigRollout {
             }.inRestartOrder { onTrial.contains($0.scope) }
         }
 
-        mutating func act(on member: MemberVersion) async throws {
+        mutating func prepare(_ member: MemberVersion) async throws {
             proof = try await MemberReturn(member, flags.machines)
+        }
+
+        mutating func act(on member: MemberVersion) async throws {
             touched.append(member)
             try await flags.send(.tryConfig, config, to: member)
             printLine("restarting \(member.scope)")

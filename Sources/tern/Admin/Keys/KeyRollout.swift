@@ -108,6 +108,9 @@ struct KeyRollout {
             return next.map { [MemberVersion(.master, $0.name, $0.server, nil)] } ?? []
         }
 
+        /// `pending` has taken the look.
+        func prepare(_ member: MemberVersion) {}
+
         func act(on member: MemberVersion) async throws { if let next { try await keys.send(plan.key, to: next) } }
 
         func prove(_ member: MemberVersion) async throws { if let next { try await keys.waitForRestart(next, plan) } }

@@ -1,5 +1,6 @@
-// `tern poweroff`: switches all machines off for a planned power cut, the workers first. The command holds the cluster's
-// turn across the cut, and while it does, no pod is evicted. `tern-reboot-finish.service` ends the turn after the boot.
+// `tern poweroff`: switches all machines off for a planned power cut: it stops the pods, then the workers, then the
+// masters. The command holds the cluster's turn across the cut, and while it does, no pod is evicted.
+// `tern-reboot-finish.service` ends the turn after the boot.
 import API
 import Health
 import Machine
@@ -15,7 +16,7 @@ package struct ClusterPowerOff {
     private let machines: ClusterMachines
     private let seconds: Int
 
-    /// Workers may take `seconds` to go off, and all machines to come back.
+    /// Pods may take `seconds` to stop, workers to go off, and all machines to come back.
     package init(_ target: ClusterTarget, seconds: Int) async throws {
         guard target.environment == .machines else {
             throw CommandFailure("a development cluster is switched off with 'tern down', and on with 'tern up'")
@@ -33,8 +34,9 @@ package struct ClusterPowerOff {
             try await machines.requireNoUpgrade(of: member)
         }
         let names = Set(running.map { $0.name.lowercased() }).sorted()
+        let nodes = try await machines.nodes()
         let others =
-            try await machines.nodes().filter(\.isStockNode).map(\.name)
+            nodes.filter(\.isStockNode).map(\.name)
             + Set(members.map { $0.name.lowercased() }).subtracting(names)
         try consent.obtain(
             "This switches off \(names.joined(separator: ", ")), and stops all their pods."
@@ -42,15 +44,19 @@ package struct ClusterPowerOff {
         let boot = try RebootSwitch.bootID()
         let record = [Self.machinesKey: names.joined(separator: " "), "boot": boot]
         try await machines.holdTurn(.powerOff, reason: "tern poweroff", record: record) { rollout in
-            let workers = running.filter { $0.role == .worker }
-            for worker in workers { _ = try await machines.send(MachineOrder(kind: .keepPods), to: worker) }
+            var pause = PodPause(running.filter { $0.role == .worker }, machines)
+            try await pause.announce()
             rollout.leave(unfinished: true)
-            let masters = running.filter { $0.role == .master }
-            try await switchOff(workers.filter { worker in !masters.contains { $0.name.lowercased() == worker.name } })
+            printLine("stopping the pods")
+            // The power cut comes in any case, and the shutdown stops what is left.
+            for obstacle in try await pause.stopPods(seconds: seconds) { printError("warning: \(obstacle)") }
+            let switches = WholeMachine.all(running, nodes: nodes).map(\.member)
+            let masters = switches.filter { $0.role == .master }
+            try await pause.holding { try await switchOff(switches.filter { $0.role == .worker }) }
             try Files.write(boot, to: ClusterReboot.marker, mode: 0o600, isDurable: true)
             try await rollout.outlive(seconds: seconds)
             printLine("switching off \(masters.map(\.name).joined(separator: ", "))")
-            do { try await order(masters) } catch {
+            do { try await pause.holding { try await order(masters) } } catch {
                 try await rollout.outlive(seconds: nil)
                 throw error
             }
@@ -58,7 +64,7 @@ package struct ClusterPowerOff {
         }
     }
 
-    /// Returns when the workers no longer answer. Their pods end while the API still serves.
+    /// Returns when the workers no longer answer.
     private func switchOff(_ workers: [MemberVersion]) async throws {
         guard !workers.isEmpty else { return }
         printLine("switching off \(workers.map(\.name).joined(separator: ", "))")
@@ -76,7 +82,7 @@ package struct ClusterPowerOff {
         let failures: [String] = await withTaskGroup(of: String?.self) { [machines] group in
             for member in members {
                 group.addTask {
-                    do { _ = try await machines.send(MachineOrder(kind: .powerOff), to: member) } catch {
+                    do { try await machines.press(.powerOff, on: member) } catch {
                         return "\n  \(member.name): \(error)"
                     }
                     return nil
@@ -94,11 +100,11 @@ package struct ClusterPowerOff {
         let names = (turn.record[Self.machinesKey] ?? "").split(separator: " ").map(String.init)
         try await machines.holdTurn(.powerOff, reason: turn.reason, replacing: { $0.id == turn.id }) { _ in
             try await Wait(seconds: seconds, every: .seconds(1)).showing("all machines are back").insist {
-                for member in try await machines.members() where names.contains(member.name.lowercased()) {
+                for machine in try await machines.wholeMachines() where names.contains(where: machine.isNamed) {
                     do {
-                        let boot = try await machines.facts(of: member)?["reboot", "boot"]?.string
-                        try await machines.requireService(of: member, boot: boot)
-                    } catch { throw CommandFailure("\(member.name) is not back: \(error)") }
+                        let boot = try await machines.facts(of: machine.member)?["reboot", "boot"]?.string
+                        try await machines.requireService(of: machine, boot: boot)
+                    } catch { throw CommandFailure("\(machine.name) is not back: \(error)") }
                 }
             }
         }

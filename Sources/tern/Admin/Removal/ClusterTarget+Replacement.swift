@@ -3,25 +3,29 @@
 import API
 import APIClient
 import Controllers
+import Health
 import Operations
 import Program
 import Recovery
 
 extension ClusterTarget {
-    package func replacement(of name: String) async throws -> CommandReport {
+    package func replacement(of name: String, consent: Consent) async throws -> CommandReport {
         try requireMachines("'tern replace'", instead: "'tern start \(name)' brings a host back")
         let cluster = try await ClusterMachines(self)
         let roster: ClusterRoster = try await cluster.roster()
         try roster.requireLost(name)
         let (master, node): (ClusterRoster.Master?, JSON?) = (roster.master(name), roster.node(name))
-        if let node {
-            for loss in try await NodeDrain(node, cluster.connection.client).losses() { printError("warning: \(loss)") }
-            if master == nil { try await freeName(of: node, cluster.connection.client) }
+        var losses: [NodeDrain.Loss] = []
+        if let node { losses = try await NodeDrain(node, cluster.connection.client).losses() }
+        for loss in losses { printError("warning: \(loss)") }
+        if consent == .dryRun || losses.contains(where: \.takesEffectAtReplacement) {
+            try consent.obtain("A new machine may take the place of \(name), and start its pods without their files.")
         }
+        if let node, master == nil { try await freeName(of: node, cluster.connection.client) }
         let join: String = try await cluster.connection.joinCommand(
             master == nil ? .worker : .master, identity: cluster.identity, seconds: MasterTicket.secondsDefault,
             description: "tern replace: \(name)", limits: TokenLimits(node: master == nil ? node?.name : nil))
-        let roles: String = master == nil ? "" : node == .none ? " --replace" : " --replace --worker"
+        let roles: String = master == nil ? "" : node == .none ? " --replace --yes" : " --replace --yes --worker"
         let command = "\(join) --name \(master?.name ?? name.lowercased())\(roles)"
         let advice =
             "Keep the old machine off the network. \(MachineRemoval.lostDiskAdvice(name, wasMaster: master != nil))"
@@ -38,5 +42,15 @@ extension ClusterTarget {
         _ = try await client.patch(
             .nodes, namespace: nil, name: node.name, subresource: "status", type: .strategic,
             ["status": ["conditions": [ready]]])
+    }
+}
+
+extension NodeDrain.Loss {
+    /// A pod with a lost volume waits, until an administrator brings the data back or gives it up.
+    fileprivate var takesEffectAtReplacement: Bool {
+        switch self {
+        case .volume, .pod(_, .claim): false
+        case .pod(_, .noController), .pod(_, .notSafeToEvict): true
+        }
     }
 }

@@ -1,5 +1,5 @@
 // The last part of `tern remove`, on the machine that leaves: it stops everything and deletes Tern's files. It never
-// deletes the data of a volume, or a file that the operator has made.
+// deletes the data of a volume, a backup, or a file that the operator has made.
 import API
 import Glibc
 import Machine
@@ -66,13 +66,16 @@ extension MachineRemoval {
         }
         // The deletions must outlast a power cut before the record goes.
         try Subprocess.run(
-            ["sync", "-f"] + [departure.dataDirectory, MachineHealth.backupDirectory, "/"].filter(Files.exists))
+            ["sync", "-f"] + [departure.dataDirectory, "/"].filter(Files.exists))
         try Files.remove(Departure.file(in: machine.configDir), isDurable: true)
         let others: [String] = [
             machine.configDir, departure.dataDirectory, MachineHealth.backupDirectory, LocalStorage.directory
         ]
         .flatMap { folder in Files.names(in: folder).map { "\(folder)/\($0)" } }
         for path in Set(others + foreign).filter(Files.exists).sorted() { printLine("kept \(path)") }
+        if !Files.names(in: MachineHealth.backupDirectory).isEmpty {
+            printLine("The backups hold the cluster's keys. Move them before you give this machine away.")
+        }
         printLine("\(name) is erased. It can join a cluster again.")
     }
 
@@ -83,8 +86,7 @@ extension MachineRemoval {
     /// The settings come last, because they tell a repeated command that the pods' directory is Tern's.
     private func paths(_ departure: Departure, _ machine: MachineServices) throws -> [String] {
         let pods: [String] = try !hasWorker(departure, machine) ? [] : [Self.podsDirectory].filter(Files.exists)
-        return try Departure.Folder.backups.paths(in: MachineHealth.backupDirectory)
-            + [MasterRestore.rehearsalDirectory].filter(Files.exists)
+        return try [MasterRestore.rehearsalDirectory].filter(Files.exists)
             + Departure.Folder.data.paths(in: departure.dataDirectory) + pods + KubeadmMachine.adoptionFiles
             + Departure.Folder.settings.paths(in: machine.configDir)
     }

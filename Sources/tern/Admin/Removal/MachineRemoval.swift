@@ -16,7 +16,7 @@ package struct MachineRemoval {
     /// The name of the master or node.
     let name: String
     let consent: Consent
-    /// Goes on although the node has local volumes, or pods without a controller.
+    /// Goes on although the node has local volumes, or pods with a `PodAnchor`.
     package var acceptDataLoss: Bool = false
     /// How long the pods may take to leave.
     package var timeoutSeconds: Int = 300
@@ -79,14 +79,36 @@ package struct MachineRemoval {
         return try MachineAddress.isLocal(MemberVersion(node: node).host) ? node : .none
     }
 
-    private func checkedDrain(of node: JSON, _ cluster: ClusterMachines) async throws -> NodeDrain {
-        let drain: NodeDrain = NodeDrain(node, cluster.connection.client)
-        let losses: [String] = try await drain.losses()
+    /// Names what the node takes with it, before the question.
+    private func acceptedLosses(of node: JSON, _ cluster: ClusterMachines) async throws -> [NodeDrain.Loss] {
+        let losses: [NodeDrain.Loss] = try await NodeDrain(node, cluster.connection.client).losses()
         guard losses.isEmpty || acceptDataLoss else {
             throw CommandFailure(
                 "nothing was changed:\(losses.map { "\n  \($0)" }.joined())\nMove them, or add --accept-data-loss")
         }
-        return drain
+        for loss in losses { printError("warning: \(loss)") }
+        return losses
+    }
+
+    /// Drains the node, and runs `next`. A failure of either leaves the node as schedulable as it was.
+    private func drain(
+        _ node: JSON, accepting accepted: [NodeDrain.Loss], _ cluster: ClusterMachines,
+        then next: () async throws -> Void = {}
+    ) async throws {
+        let client: RESTClient = cluster.connection.client
+        try await client.cordonForTurn(node.name)
+        do {
+            // The question may have waited for long.
+            if let loss = try await NodeDrain(node, client).losses().first(where: { !accepted.contains($0) }) {
+                throw CommandFailure("nothing was changed, because now \(loss). Repeat the command")
+            }
+            printLine("moving the pods off \(name)")
+            try await NodeDrain(node, client).run(for: .removal, seconds: timeoutSeconds)
+            try await next()
+        } catch {
+            try await client.liftTurnCordons()
+            throw error
+        }
     }
 
     /// The roster has its own rule for the majority. The removal takes over any work on the machine or from it.
@@ -96,6 +118,10 @@ package struct MachineRemoval {
             $0.machine?.lowercased() == own || ($0.purpose != .removal && $0.holder.lowercased() == own)
         }
         try await cluster.holdTurn(.removal, reason: "tern remove \(name)", replacing: isOwn) { turn in
+            // A reboot that the machine was driving may have cordoned another node.
+            if let former = turn.inherited, former.purpose == .reboot, former.machine?.lowercased() != own {
+                try await RebootRecord(former.record).undoCordon(cluster.connection.client)
+            }
             turn.leave(unfinished: false)
             try await turn.move(to: name, stopsMaster: false)
             try await body()
@@ -113,14 +139,12 @@ package struct MachineRemoval {
             name: name.lowercased(), dataDirectory: machine.dataDir,
             servers: try await cluster.connection.settings().masters.filter { $0 != own })
         guard !departure.servers.isEmpty else { throw ClusterRoster.Refusal.lastMaster(name) }
-        var drain: NodeDrain?
-        if let node = try ownNode(roster, machine) { drain = try await checkedDrain(of: node, cluster) }
+        let node: JSON? = try ownNode(roster, machine)
+        var losses: [NodeDrain.Loss] = []
+        if let node { losses = try await acceptedLosses(of: node, cluster) }
         try consent.obtain("The master \(name) leaves the cluster. \(try erasureNotice(departure, machine))")
         try await holdTurn(cluster) {
-            if let drain {
-                printLine("moving the pods off \(name)")
-                try await drain.run(seconds: timeoutSeconds) {}
-            }
+            if let node { try await drain(node, accepting: losses, cluster) }
             try departure.write(in: machine.configDir)
             try await leaveCluster(departure, machine, cluster: try await remainingCluster(departure))
         }
@@ -138,12 +162,11 @@ package struct MachineRemoval {
                 "nothing was changed: \(name) cannot be told to erase itself: \(error)\n"
                     + "Drain and stop it, then add --lost")
         }
-        let drain: NodeDrain = try await checkedDrain(of: node, cluster)
+        let losses: [NodeDrain.Loss] = try await acceptedLosses(of: node, cluster)
         try consent.obtain(
             "The worker \(name) at \(worker.host) leaves the cluster, and erases its keys, settings and images.")
         try await holdTurn(cluster) {
-            printLine("moving the pods off \(name)")
-            try await drain.run(seconds: timeoutSeconds) {
+            try await drain(node, accepting: losses, cluster) {
                 _ = try await cluster.send(MachineOrder(kind: .erase), to: worker)
             }
             printLine("\(name) has erased its keys, and stops")

@@ -53,8 +53,9 @@ package struct TurnSteps {
     ) async throws -> CommandReport {
         var turn = Turn(id: "", .work, reason: reason)
         turn.machine = machine
+        let node = try await names(of: machine, try await MasterStanding(target).masters)?.node ?? ""
         turn.record[ReadyWorkloads.key] =
-            ReadyWorkloads(on: machine.lowercased(), pods: try await connection.client.allPods()).text
+            ReadyWorkloads(on: node, pods: try await connection.client.allPods()).text
 
         let request = TurnRequest(turn, .take(over: nil), seconds: seconds).tree
         let answer = try await Wait(seconds: waitSeconds, every: .seconds(2)).showing(
@@ -98,8 +99,15 @@ package struct TurnSteps {
             }
         }
         if turn.purpose == .reboot { try await RebootRecord(turn.record).undoCordon(connection.client) }
+        if turn.purpose == .removal { try await connection.client.liftTurnCordons() }
         _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")
         printLine("The turn is free.")
+    }
+
+    private func names(of machine: String, _ masters: [MasterStanding.Master]) async throws -> MachineNames? {
+        MachineNames(
+            machine, masters: Dictionary(masters.map { ($0.name, $0.address) }) { first, _ in first },
+            nodes: try await connection.client.list(.nodes, namespace: nil, ListOptions()).items)
     }
 
     /// Whether the machine's master, its node and its workloads are ready, as far as it has them.
@@ -107,9 +115,11 @@ package struct TurnSteps {
         do {
             let masters = try await MasterStanding(target).masters
             guard !masters.isEmpty else { return false }
-            let master = masters.first { $0.name.lowercased() == machine.lowercased() }
+            let names = try await names(of: machine, masters)
+            let master = masters.first { $0.name == names?.master }
             if let master, !Spare.isReady(master.status) { return false }
-            let node = try await connection.client.get(.nodes, namespace: nil, name: machine.lowercased())
+            guard let name = names?.node else { return true }
+            let node = try await connection.client.get(.nodes, namespace: nil, name: name)
             guard NodeEvidence(node).readiness == .ready else { return false }
             return workloads.awaitedPod(among: try await connection.client.allPods()) == nil
         } catch let error as StatusError where error.isNotFound || error.code >= 500 { return error.isNotFound }

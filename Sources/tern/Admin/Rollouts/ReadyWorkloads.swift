@@ -6,7 +6,7 @@ struct ReadyWorkloads: Hashable {
     /// The key in the turn's record.
     static let key: String = "workloads"
 
-    /// For the UID of each controller, the number of its ready pods in the whole cluster.
+    /// For the UID of each controller, or of a pod without one, the number of its ready pods in the whole cluster.
     private let counts: [String: Int]
 
     init(on node: String, pods: [JSON]) {
@@ -34,7 +34,7 @@ struct ReadyWorkloads: Hashable {
         let live = pods.filter {
             !$0.isBeingDeleted && !["Succeeded", "Failed"].contains($0["status", "phase"]?.string)
         }
-        return Dictionary(grouping: live) { $0.controllerReference?["uid"]?.string ?? "" }.filter { !$0.key.isEmpty }
+        return Dictionary(grouping: live) { $0.controllerReference?["uid"]?.string ?? $0.uid }
     }
 
     private static func isReady(_ pod: JSON) -> Bool {

@@ -16,6 +16,8 @@ protocol TurnCounter: Sendable {
 protocol RolloutOperation {
     /// The members that still need the action, in the order of `inRestartOrder`. It is asked anew before each step.
     mutating func pending() async throws -> [MemberVersion]
+    /// Takes the look from before the action. It changes nothing, so its failure leaves no unfinished work.
+    mutating func prepare(_ member: MemberVersion) async throws
     mutating func act(on member: MemberVersion) async throws
     /// Returns once the member is back and the action has worked.
     mutating func prove(_ member: MemberVersion) async throws
@@ -98,6 +100,7 @@ final class Rollout: Sendable {
                 throw Unchanged(description: "\(subject) has restarted, and still needs the change")
             }
             try await move(to: member.name, stopsMaster: member.role == .master)
+            try await operation.prepare(member)
             leave(unfinished: true)
             try await operation.act(on: member)
             try await operation.prove(member)

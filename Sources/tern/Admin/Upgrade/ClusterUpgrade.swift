@@ -64,7 +64,7 @@ package struct ClusterUpgrade {
             return steps
         }
 
-        mutating func act(on member: MemberVersion) async throws {
+        mutating func prepare(_ member: MemberVersion) async throws {
             let subject = "\(member.role.rawValue) \(member.name)"
             proof = try await MemberReturn(member, upgrade.machines)
             guard proof != nil else {
@@ -72,7 +72,10 @@ package struct ClusterUpgrade {
                 throw CommandFailure(
                     "\(subject) runs a build that cannot be asked to restart. Do this, then repeat:\(commands)")
             }
-            printLine("restarting \(subject)")
+        }
+
+        func act(on member: MemberVersion) async throws {
+            printLine("restarting \(member.role.rawValue) \(member.name)")
             try await upgrade.machines.ask(member, to: .restart)
         }
 

@@ -46,3 +46,4 @@ extension CanaryCommand: ServingCommand {}
 extension EnvtestCommand: ServingCommand {}
 extension GatewayCommand: ServingCommand {}
 extension NodeProxyCommand: ServingCommand {}
+extension RebootOrderCommand: ServingCommand {}

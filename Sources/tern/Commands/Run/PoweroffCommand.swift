@@ -9,7 +9,8 @@ struct PoweroffCommand: DestroyingCommand {
         commandName: "poweroff", abstract: "Switch all machines off, for a planned power cut. Run it on a master.",
         discussion: "The pods stay on their nodes, and run again when the machines are switched on.")
 
-    @Option(help: "How long the workers may take to go off.") var timeout: TimeLength = TimeLength(seconds: 300)
+    @Option(help: "How long the pods may take to stop, and the workers to go off.") var timeout: TimeLength =
+        TimeLength(seconds: 300)
     @OptionGroup var consent: ConsentOptions
     @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 

@@ -8,12 +8,12 @@ struct RemoveCommand: DestroyingCommand {
         commandName: "remove", abstract: "Take a machine out of the cluster, and erase its keys and data.",
         discussion: """
             For a master, run it on that master. For a worker or a lost machine, run it on any master. The pods move \
-            away first. The data of volumes stays on the machine. You can repeat an interrupted command.
+            away first. Volumes and backups stay on the machine. You can repeat an interrupted command.
             """)
     @Argument(help: "The name of the master or node.") var name: String
     @Flag(help: "The machine stays off: change only the cluster.") var lost: Bool = false
     @Flag(help: "Erase only this stopped machine, and do not ask its cluster.") var local: Bool = false
-    @Flag(help: "Go on although the node has local volumes, or pods without a controller.")
+    @Flag(help: "Go on although the node has local volumes, or pods that must not be evicted.")
     var acceptDataLoss: Bool = false
     @Option(help: "How long the pods may take to leave.") var timeout: TimeLength = TimeLength(seconds: 300)
     @OptionGroup var consent: ConsentOptions
@@ -28,7 +28,7 @@ struct RemoveCommand: DestroyingCommand {
     }
 
     func run() async throws {
-        var removal = MachineRemoval(name, cluster.request(changes: true), consent: consent.strictValue)
+        var removal = MachineRemoval(name, cluster.request(changes: true), consent: consent.value)
         (removal.acceptDataLoss, removal.timeoutSeconds) = (acceptDataLoss, timeout.seconds)
         if local {
             try removal.eraseStopped(cluster.identity.machine.services)

@@ -61,7 +61,7 @@ package struct MachineControl: HTTPService {
         if request.method == "POST", request.path == MachineOrder.path {
             let order: MachineOrder = try MachineOrder.verified(
                 Array(request.body.readableBytesView), start: start, authorityPEM: try Files.text(orders.authorityFile))
-            if order.kind != .compareConfig { logger.info("on order: \(order.kind.rawValue)") }
+            if ![.compareConfig, .keepPods].contains(order.kind) { logger.info("on order: \(order.kind.rawValue)") }
             let answer: JSON = try orders.perform(order)
             if order.kind == .tryConfig { schedule(.restart, 1, after: response) }
             return answer

@@ -17,7 +17,7 @@ package struct MachineOrder {
         case keepConfig = "keep-config"
         /// The machine reboots after its answer.
         case reboot
-        /// A worker's next shutdown keeps its pods on the node, because all other machines go off too.
+        /// A worker's next shutdown keeps its pods on the node. With a `stage` it stops them now: see `PauseOrders`.
         case keepPods = "keep-pods"
         /// The machine is switched off some seconds after its answer.
         case powerOff = "power-off"

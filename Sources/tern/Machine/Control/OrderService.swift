@@ -1,7 +1,9 @@
 // Carries out the verified orders of a master or worker. Orders come from commands on a master.
 import API
+import NodeHost
 import NodeSetup
 import Operations
+import Pods
 import Program
 import Recovery
 import System
@@ -14,8 +16,14 @@ package struct OrderService: Sendable {
     let authorityFile: String
     /// Read at the start, because the kernel's name for it changes when a package replaces the file.
     package let program: String = executablePath()
+    /// nil on a master.
+    private let pauseOrders: PauseOrders?
 
-    package init(role: ServiceFlags.Role, name: String, dataDirectory: String, authorityFile: String) {
+    package init(
+        role: ServiceFlags.Role, name: String, dataDirectory: String, authorityFile: String,
+        pauseOrders: PauseOrders? = nil
+    ) {
+        self.pauseOrders = pauseOrders
         self.role = role
         self.name = name
         self.dataDirectory = dataDirectory
@@ -34,12 +42,26 @@ package struct OrderService: Sendable {
             try folder.propose(
                 try folder.write(try MachineConfig(order.details)),
                 seconds: Int(order.details["timeoutSeconds"]?.int ?? 0))
-        case .reboot: try RebootSwitch.press(.reboot, as: role)
-        case .powerOff: try RebootSwitch.press(.powerOff, as: role)
-        case .keepPods: try WorkerConfiguration.keepPodsAtShutdown()
+        case .reboot: try RebootSwitch.press(.reboot, as: role, program: program)
+        case .powerOff: try RebootSwitch.press(.powerOff, as: role, program: program)
+        case .keepPods: return try keepPods(order.details)
         case .keepConfig: try RunningConfig.keep(try MachineConfig(order.details), in: folder)
         }
         return [:]
+    }
+
+    /// The answer has `pods` while the stage is not stopped. The last stage waits for the shutdown, because the order to
+    /// reboot may need the network and the API that its pods provide.
+    private func keepPods(_ details: JSON) throws -> JSON {
+        guard let pauseOrders else { throw Status.badRequest("a master has no pods") }
+        if details["callsOff"] == true {
+            pauseOrders.callOff()
+            return [:]
+        }
+        let stage = details["stage"]?.int.map { min(ShutdownStage(rawValue: Int($0)) ?? .others, .others) }
+        var answer: JSON = ["hasMoreStages": .bool(stage != .others)]
+        answer["pods"] = pauseOrders.receive(upTo: stage, now: Clock.steady()).map { JSON(strings: $0) }
+        return answer
     }
 
     private var folder: ConfigFolder { ConfigFolder(dataDirectory: dataDirectory) }

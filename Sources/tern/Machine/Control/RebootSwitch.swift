@@ -7,18 +7,6 @@ import Program
 import System
 
 package enum RebootSwitch {
-    /// The raw value is the verb of systemctl.
-    enum Action: String {
-        case reboot
-        case powerOff = "poweroff"
-
-        /// The answer to the order leaves meanwhile. At a power-off, the other masters must get their orders too.
-        var delaySeconds: Int { self == .reboot ? 2 : 5 }
-    }
-
-    /// Debian's packages make this file when only a reboot completes their update.
-    private static let requestFile: String = "/run/reboot-required"
-
     /// The ID of this run of the machine, without dashes. The master's unit passes it on: in a container, the unit's own
     /// `/proc` would show that of the host.
     package static func bootID() throws -> String {
@@ -30,15 +18,17 @@ package enum RebootSwitch {
     /// nil unless this process can reboot the machine.
     static func facts(as role: ServiceFlags.Role) throws -> JSON? {
         guard MachineControl.isSupervised, role == .worker || orderFolder != nil else { return .none }
-        return ["boot": .string(try bootID()), "isRequired": .bool(Files.exists(requestFile)), "powersOff": true]
+        return [
+            "boot": .string(try bootID()), "isRequired": .bool(try RebootNeed().exists()), "powersOff": true,
+            "order": try RebootOrder.last()?.tree ?? [:]
+        ]
     }
 
-    static func press(_ action: Action, as role: ServiceFlags.Role) throws {
+    static func press(_ action: RebootOrder.Action, as role: ServiceFlags.Role, program: String) throws {
         guard try facts(as: role) != .none else { throw Status.badRequest("it does not run as the package's service") }
         if role == .master, let orderFolder { return try Files.write("", to: "\(orderFolder)/\(action.rawValue)") }
-        try Subprocess.run([
-            "systemd-run", "--collect", "--property=ExecStartPre=/bin/sleep \(action.delaySeconds)", "--no-block",
-            "systemctl", action.rawValue
-        ])
+        try Subprocess.run(
+            ["systemd-run", "--collect", "--no-block", program, "reboot-order"] + (action == .powerOff ? ["--off"] : [])
+        )
     }
 }
