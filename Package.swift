@@ -229,7 +229,9 @@ let package = Package(
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing Health LocalVolumes System Crypto"),
-        module("Sources/Master/Recovery", uses: "API Fencing KVCore LocalVolumes Objects Operations System Crypto"),
+        module(
+            "Sources/Master/Recovery",
+            uses: "API Fencing Health KVCore Kinds LocalVolumes Objects Operations System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Identity",
@@ -337,8 +339,8 @@ let package = Package(
         module(
             "Sources/tern/Machine",
             uses: """
-                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeSetup Objects Operations
-                Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
+                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeHost NodeSetup Objects
+                Operations Pods Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/DevCluster",
