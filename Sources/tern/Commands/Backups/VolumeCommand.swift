@@ -33,7 +33,7 @@ struct VolumeCommand: ParsableCommand {
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
         func run() async throws {
-            try await claim.volume().acceptLoss(try cluster.target(changes: true), consent: consent.strictValue)
+            try await claim.volume().acceptLoss(try cluster.target(changes: true), consent: consent.value)
         }
     }
 
@@ -46,7 +46,7 @@ struct VolumeCommand: ParsableCommand {
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
         func run() async throws {
-            try await claim.volume().erase(try cluster.target(changes: true), consent: consent.strictValue)
+            try await claim.volume().erase(try cluster.target(changes: true), consent: consent.value)
         }
     }
 }
