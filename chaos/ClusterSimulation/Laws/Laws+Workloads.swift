@@ -18,7 +18,7 @@ extension Laws {
     }
 
     /// The largest size that a cache can still show.
-    private func allowed(for object: JSON) -> Int {
+    func allowed(for object: JSON) -> Int {
         let former = (formerSizes[object.uid] ?? []).filter { timeline.now - $0.until <= Self.staleMax }
         return former.map(\.size).reduce(size(of: object) ?? 0, max)
     }
@@ -43,7 +43,10 @@ extension Laws {
         switch owner.kind {
         case "ReplicaSet", "Job":
             // A replica that is marked as leaving has its replacement beside it, unless the application forbids that.
-            let mayOverlap = [App.web, .heavy, .plain].contains { $0.name == new.app }
+            // A second writer has a law of its own.
+            let mayOverlap =
+                workload(of: new).map { $0.toleratesSecondCopy || $0.writesLastingVolume }
+                ?? [App.web, .heavy, .plain].contains { $0.name == new.app }
             let counted = active.count { !mayOverlap || Replacement(of: $0) == nil }
             demand(counted, atMost: allowed(for: owner), "pods")
             guard let index = new.annotations[Self.indexKey] else { return }
@@ -73,10 +76,21 @@ extension Laws {
         switch Replacement.condition(of: pod)?["reason"]?.string {
         case "NodeLost" where !wasTainted && !hasOutage(truth.all(.nodes).first { $0.name == pod.nodeName }):
             broken(.podCount, about: pod.name, "\(pod.name) gets a replacement, although \(pod.nodeName) is well")
+        case "NodeLost" where !hasMissedPings(pod.nodeName):
+            broken(.podCount, about: pod.name, "\(pod.name) gets a replacement, although \(pod.nodeName) answers pings")
         case "Spreading"
         where others.contains { $0.isActive && Replacement.condition(of: $0)?["reason"] == "Spreading" }:
             broken(.podCount, about: pod.name, "\(pod.name) moves while another replica does")
         default: break
+        }
+    }
+
+    private func hasMissedPings(_ node: String) -> Bool {
+        faults.contains { fault, _ in
+            switch fault {
+            case .cutOffNode(let index), .powerOff(let index): nodeName(index) == node
+            default: false
+            }
         }
     }
 

@@ -9,6 +9,9 @@ enum Law: String, CaseIterable, Sendable {
     case budget = "no eviction breaks a disruption budget"
     case placement = "no pod is bound to a node that cannot run it"
     case oneWriter = "no volume has writers on two nodes"
+    case secondWriter = "no volume has a second writer before the first one's toleration ends"
+    case originalsStay = "no original pod goes before its toleration ends, unless its user or its budget lets it"
+    case dataStays = "no pod runs on a volume that has lost its data"
     case keepsRunning = "no fenced pod stops because masters fail"
     case moves = "a fenced pod leaves a lost node within 40 seconds"
     case staysReady = "no node that is well is taken for lost"
@@ -58,6 +61,7 @@ final class Laws: @unchecked Sendable {
     var diedAt: [String: Milliseconds] = [:]
     /// When each node last had a taint for an outage.
     var taintedAt: [String: Milliseconds] = [:]
+    var data: DataMemory = DataMemory()
     var faults: [(fault: Fault, time: ClosedRange<Milliseconds>)] = []
     /// The control plane may be late until this time.
     private(set) var disturbedUntil: Milliseconds = 0
@@ -82,6 +86,7 @@ final class Laws: @unchecked Sendable {
         checkOwnership(write)
         checkConditions(write)
         noteAbandoned(write)
+        checkData(write)
     }
 
     func changed(_ container: Runtime.Container, on worker: Worker) {
@@ -90,11 +95,13 @@ final class Laws: @unchecked Sendable {
             "the container of \(pod.name) \(container.runs ? "starts" : "ends") on \(worker.name)", about: pod.name)
         diedAt[pod.uid] = container.runs ? nil : timeline.now
         if container.runs { checkExclusion(pod, on: worker) }
+        if container.runs { checkVolume(of: pod) }
     }
 
     func checkEachSecond() {
         checkEndpoints()
         checkMoves()
+        noteOutages()
     }
 
     /// Leases and the heartbeats of nodes go on in a settled cluster.

@@ -150,6 +150,9 @@ struct Settled {
 extension JSON {
     /// The name of a pod's claim.
     var claim: String? {
-        self["spec", "volumes"]?.elements.lazy.compactMap { $0["persistentVolumeClaim", "claimName"]?.string }.first
+        self["spec", "volumes"]?.elements.lazy.compactMap { volume in
+            volume["ephemeral"] == nil
+                ? volume["persistentVolumeClaim", "claimName"]?.string : "\(name)-\(volume["name"]?.string ?? "")"
+        }.first
     }
 }

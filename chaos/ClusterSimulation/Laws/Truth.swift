@@ -81,6 +81,10 @@ final class Truth: @unchecked Sendable {
 
     func pods(of app: App) -> [JSON] { all(.pods).filter { $0.app == app.name } }
 
+    func volume(ofClaim name: String) -> JSON? {
+        get(.persistentVolumeClaims, name)?["spec", "volumeName"]?.string.flatMap { get(.persistentVolumes, $0) }
+    }
+
     /// Why the node cannot run the pod beside its other pods; nil: it can.
     func obstacle(for pod: JSON, on worker: Worker) -> String? {
         let others = all(.pods).filter { $0.nodeName == worker.name && $0.uid != pod.uid && !$0.isFinished }

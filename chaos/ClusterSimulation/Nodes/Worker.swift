@@ -34,6 +34,7 @@ final class Worker: @unchecked Sendable {
 
     var name: String { machine.name }
     var answersPings: Bool { cuts == 0 && !isOff }
+    var isDown: Bool { cuts > 0 || killKubelet == nil }
     /// The UIDs of the fenced pods that run.
     var fencedPods: [String] { runtime.running.map(\.pod).filter { FenceTerms.applies(to: $0) }.map(\.uid) }
 

@@ -22,6 +22,8 @@ struct SimulationCommand: ParsableCommand {
     var restores: Bool = false
     @Flag(help: "Let the kubelets renew their Leases instead of sending heartbeats.")
     var leases: Bool = false
+    @Flag(help: "Play outages of up to 6 minutes against generated workloads, and check the laws about their data.")
+    var data: Bool = false
 
     @Option(help: "Tell the story of the run even if no law is broken, with this many lines of writes.")
     var story: Int?
@@ -40,6 +42,9 @@ struct SimulationCommand: ParsableCommand {
         guard steps?.split(separator: ",").allSatisfy({ Int($0) != nil }) != false else {
             throw ValidationError("--steps takes numbers with commas between them")
         }
+        guard !data || !(fencing || restores) else {
+            throw ValidationError("--data goes with neither --fencing nor --restores")
+        }
         guard story ?? 0 >= 0 else { throw ValidationError("--story must not be negative") }
     }
 
@@ -49,7 +54,7 @@ struct SimulationCommand: ParsableCommand {
         }
         try Self.fixHashing()
         Timeline.install()
-        let setup: Setup = Setup(fences: fencing, restores: restores, renewsLeases: leases, for: mistake)
+        let setup = Setup(fences: fencing, restores: restores, renewsLeases: leases, keepsData: data, for: mistake)
         let world = try World(setup)
         world.boot()
         let search = Search(world: world, width: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
@@ -86,7 +91,8 @@ struct SimulationCommand: ParsableCommand {
         say("\nThe shortest run found has \(length):\n\n\(story)\n\nBroken: \(verdict.text)")
         let planted = mistake.map { " --mistake \($0.rawValue)" } ?? ""
         let flags: [(Bool, String)] = [
-            (rounds > 1, "rounds \(rounds)"), (fencing, "fencing"), (restores, "restores"), (leases, "leases")
+            (rounds > 1, "rounds \(rounds)"), (fencing, "fencing"), (restores, "restores"), (leases, "leases"),
+            (data, "data")
         ]
         let longer: String = flags.filter(\.0).map { " --\($0.1)" }.joined()
         let kept = steps.isEmpty ? "''" : steps.joined(separator: ",")

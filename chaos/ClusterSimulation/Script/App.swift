@@ -113,7 +113,7 @@ enum App: String, CaseIterable, Sendable {
         return ["metadata": ["labels": ["app": .string(name)]], "spec": spec]
     }
 
-    private static var claimSpec: JSON {
+    static var claimSpec: JSON {
         ["accessModes": ["ReadWriteOnce"], "storageClassName": "disks", "resources": ["requests": ["storage": "1Gi"]]]
     }
 

@@ -21,6 +21,10 @@ struct Script {
         (self.seed, self.rounds) = (seed, rounds)
         var (chance, sceneChance) = (Chance(seed), Chance(~seed))
         for round in 0..<rounds {
+            if setup.keepsData {
+                steps += Self.dataRound(round, &chance)
+                continue
+            }
             if setup.fences {
                 steps += Self.fencingRound(round, &chance)
                 continue

@@ -5,4 +5,9 @@ struct Setup: Sendable {
     let restores: Bool
     /// Otherwise the kubelets renew their Leases, as stock kubelets and fencing workers do.
     let sendsHeartbeats: Bool
+    /// The workloads are generated, and the laws about their data apply.
+    let keepsData: Bool
+
+    /// Other runs have far less than the shipped time, so that faults of ordinary length also lead to evictions.
+    var tolerationSeconds: Int64 { keepsData ? 300 : 10 }
 }

@@ -25,6 +25,13 @@ enum Action: Sendable {
     case deleteNamespace
     /// Two users ask for the same cluster IP or the same node port, through different masters.
     case claimAddress
+    case install(Workload)
+    case resize(Workload, Int64)
+    /// Gives the workload a new image.
+    case renew(Workload)
+    case cordon(node: Int, Bool)
+    /// Drains as Tern does: a replica is evicted when the request for its replacement has an answer.
+    case replaceAndDrain(node: Int)
 }
 
 /// A master, named by its role at the time of the step.
@@ -143,6 +150,11 @@ extension Action {
         case .deleteNode(let node): "a user deletes the Node \(nodeName(node))"
         case .deleteNamespace: "a user deletes the namespace"
         case .claimAddress: "two users ask for the same Service address"
+        case .install(let workload): "a user deploys \(workload.text)"
+        case .resize(let workload, let size): "a user scales \(workload.name) to \(size)"
+        case .renew(let workload): "a user gives \(workload.name) a new image"
+        case .cordon(let node, let isOn): "a user \(isOn ? "cordons" : "uncordons") \(nodeName(node))"
+        case .replaceAndDrain(let node): "a user drains \(nodeName(node)), and asks for replacements first"
         }
     }
 }

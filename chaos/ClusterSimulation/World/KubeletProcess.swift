@@ -225,6 +225,8 @@ final class KubeletProcess: @unchecked Sendable {
             guard let handle = bound["spec", "volumeName"]?.string, isAlive else {
                 return .prepareFailed(message: "the claim is not bound")
             }
+            // A volume without a class is local or on a file server, and needs no attachment.
+            if bound["spec", "storageClassName"] == "" { return .prepared }
             let volume = AttachedVolume.name(driver: App.driver, handle: handle)
             runtime.mounts[pod.uid] = [volume]
             var node = try await reportVolumes()

@@ -13,9 +13,6 @@ import Raft
 import Scheduler
 
 final class MasterProcess: @unchecked Sendable {
-    /// This is far less than the shipped time, so that faults of ordinary length also lead to evictions.
-    private static let tolerationSeconds: Int64 = 10
-
     let machine: Machine
     let store: StoreMember
     let server: APIServer
@@ -36,7 +33,7 @@ final class MasterProcess: @unchecked Sendable {
         store.alter = { world.mistake?.altered($0) ?? $0 }
         var policies = PolicyConfiguration(serviceAccountKey: world.accountKey)
         (policies.notReadyTolerationSeconds, policies.unreachableTolerationSeconds) = (
-            Self.tolerationSeconds, Self.tolerationSeconds
+            world.setup.tolerationSeconds, world.setup.tolerationSeconds
         )
         server = APIServer(
             APIServerConfiguration(name: machine.name), store: store, schema: world.schema, policy: Policy(policies),
@@ -53,7 +50,8 @@ final class MasterProcess: @unchecked Sendable {
                 current: { catalogue.current.schema.served.map { ServedResource($0) } },
                 onChange: { catalogue.onChange($0) })
             var options = ControllerOptions(identity: name, rootCA: "", served: served)
-            options.settings.earlyReplacement = EarlyReplacement(defaultTolerationSeconds: Self.tolerationSeconds)
+            options.settings.earlyReplacement = EarlyReplacement(
+                defaultTolerationSeconds: world.setup.tolerationSeconds)
             let controllers = ControllerGroup(client: link(.controllers, fence: nil), options: options)
             let scheduler = SchedulerLoop(
                 client: link(.scheduler, fence: nil), options: SchedulerOptions(identity: name))

@@ -19,12 +19,16 @@ enum Mistake: String, CaseIterable, Sendable {
     case schedulerIgnoresRequests, schedulerIgnoresTaints, schedulerIgnoresAffinity, kubeletMissesDeletions
     // Heartbeats and restores.
     case followerKeepsHeartbeats, restoreKeepsRevision
+    // The data of applications.
+    case writersSeemReadOnly, replacementsSeemOriginal, replacementsPreempt, evictionErasesVolume
 
     // Fencing.
     case guardWithoutWatchdog, startNeedsNoPermit, fenceIgnoresWitnesses, workerIgnoresFence, nobodyVouches,
         testimonyIsLost, restoreAwaitsNoReports
 
     var needsFencing: Bool { Self.allCases.drop { $0 != .guardWithoutWatchdog }.contains(self) }
+
+    var needsData: Bool { [.secondWriter, .originalsStay, .dataStays].contains(law) }
 
     /// The law that must find it.
     var law: Law {
@@ -42,6 +46,9 @@ enum Mistake: String, CaseIterable, Sendable {
         case .leaseRetryOverflows: .noCrash
         case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
         case .budgetAllowsTooMany: .budget
+        case .writersSeemReadOnly: .secondWriter
+        case .replacementsSeemOriginal, .replacementsPreempt: .originalsStay
+        case .evictionErasesVolume: .dataStays
         case .deletionIsForced, .guardWithoutWatchdog, .startNeedsNoPermit, .fenceIgnoresWitnesses, .workerIgnoresFence:
             .oneOrdinal
         case .followerKeepsHeartbeats: .staysReady
@@ -63,7 +70,8 @@ enum Mistake: String, CaseIterable, Sendable {
         case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions, .kubeletReplacesConditions,
             .leaseRetryOverflows, .newNodeGetsNoLease, .killOfLostContainerNeverEnds, .workerIgnoresFence:
             .kubelet
-        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity, .lateBindingLosesRoom:
+        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity, .lateBindingLosesRoom,
+            .replacementsPreempt:
             .scheduler
         default: .controllers
         }
@@ -77,6 +85,14 @@ enum Mistake: String, CaseIterable, Sendable {
             var strip = request
             (strip.verb, strip.body) = (.patch, ["metadata": ["finalizers": []]])
             _ = await route.send(strip)
+        }
+        if self == .evictionErasesVolume, request.verb == .delete, request.resource == .pods,
+            let claim = world.truth.get(.pods, request.name)?.claim, let volume = world.truth.volume(ofClaim: claim)
+        {
+            var erase = Request(verb: .delete, resource: .persistentVolumes, name: volume.name)
+            _ = await route.send(erase)
+            (erase.verb, erase.body) = (.patch, ["metadata": ["finalizers": []]])
+            _ = await route.send(erase)
         }
         if repeatsForEver(request) { await pause(500) }
         let reply = await route.send(altered(request))
@@ -226,6 +242,10 @@ enum Mistake: String, CaseIterable, Sendable {
             object["spec", "accessModes"] = ["ReadWriteOnce", "ReadWriteMany"]
         case (.schedulerIgnoresRequests, .pods): object["spec", "containers"] = [["name": "main"]]
         case (.schedulerIgnoresAffinity, .pods) where object.ownerKind != "DaemonSet": object["spec", "affinity"] = nil
+        case (.writersSeemReadOnly, .pods): object["spec", "containers"] = [["name": "main"]]
+        case (.writersSeemReadOnly, .replicaSets) where object.ownerUID == nil:
+            object["spec", "template", "spec", "containers"] = [["name": "main", "image": "server:0"]]
+        case (.replacementsSeemOriginal, .pods), (.replacementsPreempt, .pods): object["metadata", "annotations"] = nil
         case (.schedulerIgnoresTaints, .nodes): object["spec", "taints"] = nil
         default: break
         }
@@ -235,9 +255,11 @@ enum Mistake: String, CaseIterable, Sendable {
 
 extension Setup {
     /// A planted mistake gets what it needs. Several alter the requests for Leases, so heartbeats would hide them.
-    init(fences: Bool, restores: Bool, renewsLeases: Bool, for mistake: Mistake?) {
+    init(fences: Bool, restores: Bool, renewsLeases: Bool, keepsData: Bool, for mistake: Mistake?) {
+        self.keepsData = keepsData || mistake?.needsData == true
         self.fences = fences || mistake?.needsFencing == true
         self.restores = restores || mistake == .restoreKeepsRevision || mistake == .restoreAwaitsNoReports
-        sendsHeartbeats = !self.fences && !renewsLeases && (mistake == nil || mistake == .followerKeepsHeartbeats)
+        let needsLeases: Bool = mistake.map { $0 != .followerKeepsHeartbeats && !$0.needsData } ?? false
+        sendsHeartbeats = !self.fences && !renewsLeases && !needsLeases
     }
 }

@@ -41,6 +41,15 @@ struct User: Sendable {
         case .deleteNode(let node): await send(Request(verb: .delete, resource: .nodes, name: nodeName(node)))
         case .deleteNamespace: await send(Request(verb: .delete, resource: .namespaces, name: App.namespace))
         case .claimAddress: await claimAddress()
+        case .install(let workload): await install(workload)
+        case .resize(let workload, let size):
+            world.laws.data.changed.insert(workload.name)
+            await patch(workload.resource, workload.name, ["spec": ["replicas": .int(size)]])
+        case .renew(let workload):
+            world.laws.data.changed.insert(workload.name)
+            await setImage("server:\(timeline.now)", of: workload.resource, workload.name)
+        case .cordon(let node, let isOn): await patch(.nodes, nodeName(node), ["spec": ["unschedulable": .bool(isOn)]])
+        case .replaceAndDrain(let node): await replaceAndDrain(nodeName(node))
         }
     }
 
@@ -122,9 +131,49 @@ struct User: Sendable {
 
     private func roll(_ app: App, to image: ImageKind) async {
         guard app.canRoll else { return }
-        let container: JSON = ["name": "main", "image": .string("\(image.rawValue):\(timeline.chance.number(0...3))")]
-        await patch(
-            app.resource, app.name, ["spec": ["template": ["spec": ["containers": [container]]]]], type: .strategic)
+        await setImage("\(image.rawValue):\(timeline.chance.number(0...3))", of: app.resource, app.name)
+    }
+
+    private func setImage(_ image: String, of resource: GroupVersionResource, _ name: String) async {
+        let container: JSON = ["name": "main", "image": .string(image)]
+        await patch(resource, name, ["spec": ["template": ["spec": ["containers": [container]]]]], type: .strategic)
+    }
+
+    private func install(_ workload: Workload) async {
+        world.laws.data.workloads[workload.name] = workload
+        await create(.namespaces, .manifest(.namespaces, "Namespace", App.namespace))
+        for (resource, object) in workload.companions { await create(resource, object) }
+        for var object in workload.objects {
+            if workload.owner == .foreign {
+                guard let owner = await create(.configMaps, .manifest(.configMaps, "ConfigMap", workload.name)) else {
+                    return
+                }
+                var reference: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "controller": true]
+                (reference["name"], reference["uid"]) = (.string(owner.name), .string(owner.uid))
+                object["metadata", "ownerReferences"] = [reference]
+            }
+            // A new namespace refuses pods until it has its service account.
+            if workload.owner == .nobody { await pause(1000) }
+            await create(workload.resource, object)
+        }
+    }
+
+    private func replaceAndDrain(_ node: String) async {
+        await patch(.nodes, node, ["spec": ["unschedulable": true]])
+        for _ in 0..<15 {
+            for pod in world.truth.all(.pods) where pod.nodeName == node && pod.ownerUID != nil && pod.isActive {
+                let mayWait: Bool = Replacement.applies(to: pod) && pod.isReady
+                if mayWait, Replacement(of: pod) == nil {
+                    do { try await client.askForReplacement(of: pod) } catch {
+                        world.story.tell("the request for a replacement fails: \(error)", about: pod.name)
+                    }
+                } else if !mayWait || Replacement(of: pod) == .ready {
+                    await evict([pod])
+                }
+            }
+            await pause(1000)
+        }
+        await patch(.nodes, node, ["spec": ["unschedulable": false]])
     }
 
     private func crash(_ pod: String?) {
