@@ -150,7 +150,6 @@ try_refusals() {
     | refused 'has not signed' kubectl create --raw /api/v1/nodes/gray/proxy/tern/machine/order -f -
   kubectl run single --image=example.com/hello:1 --overrides '{"spec": {"nodeName": "gray", "terminationGracePeriodSeconds": 1}}'
   refused 'default/single' on red tern remove gray --yes
-  # A replica is replaced before it is evicted, so only the pod without an owner meets its budget at once.
   kubectl create poddisruptionbudget hello --selector app=hello --min-available 2
   kubectl create poddisruptionbudget single --selector run=single --min-available 1
   kubectl wait pod single --for=condition=Ready --timeout=60s

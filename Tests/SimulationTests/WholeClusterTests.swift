@@ -34,6 +34,13 @@ import Testing
         #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
     }
 
+    @Test func `generated workloads keep their pods and data through outages of every length`() {
+        let count = TestSupport.seeds(ofLongRun: 100)
+        for output in Self.simulate(each: [1, 101].map { "--data --seed \($0) --count \(count)" }) {
+            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+        }
+    }
+
     @Test func `the laws hold through restores, and with Leases in place of heartbeats`() {
         let count = TestSupport.seeds(ofLongRun: 20)
         let setups = ["--restores", "--restores --fencing", "--leases"]

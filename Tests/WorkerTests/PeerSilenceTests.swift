@@ -46,7 +46,7 @@ struct PeerSilenceTests {
     @Test(arguments: [Int64(5001), 5100, 5299])
     func `a dead machine is silent within a second, and stays so after the reports have ended`(death: Int64) throws {
         var link = Link { time, _ in time < death ? 1 : nil }
-        let rounds = try link.play(for: 100_000)
+        let rounds = try link.play(for: 200_000)
         let first = try #require(rounds.first { $0.isSilent })
         #expect((700...1000).contains(first.time - death))
         #expect(rounds.allSatisfy { $0.isSilent == ($0.time >= first.time) })
@@ -80,6 +80,12 @@ struct PeerSilenceTests {
         let confirming = try link.play(for: 200_000).filter { $0.reported >= 4000 }
         #expect(confirming.allSatisfy { $0.time <= period + 300 })
         #expect(confirming.isEmpty == (outage < 4000))
+    }
+
+    @Test func `a machine that dies after a flap is reported when its silence is longer than a flap`() throws {
+        var link = Link { time, _ in (5000..<10_000).contains(time) || time >= 20_000 ? nil : 1 }
+        let first = try #require(try link.play(for: 60_000).first { $0.time > 20_000 && $0.reported > 0 })
+        #expect((18_000...18_300).contains(first.reported))
     }
 
     @Test func `a machine that returns while no master leads is avoided until a leader has judged it`() throws {

@@ -487,9 +487,7 @@ package final class MasterNode: Sendable {
         options.nodeLifecycle = configuration.nodeLifecycle
         options.nodeLifecycle.bootMilliseconds = configuration.nodeLifecycle.startupGracePeriodMilliseconds
         options.settings = configuration.controllers
-        options.settings.earlyReplacement = EarlyReplacement(
-            ifNotReady: configuration.notReadyTolerationSeconds == nil,
-            ifUnreachable: configuration.unreachableTolerationSeconds == nil)
+        options.settings.earlyReplacement = EarlyReplacement(isOn: configuration.unreachableTolerationSeconds == nil)
         options.isTurnHeld = { TurnDesk.isHeld(in: replica) }
         return options
     }

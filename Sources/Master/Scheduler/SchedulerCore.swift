@@ -30,11 +30,6 @@ package struct SchedulerCore: Sendable {
     private var assumed: [String: String] = [:]
     /// The nominated node of each waiting pod that has one, by pod key.
     private var nominations: [String: String] = [:]
-    /// The time before which a waiting pod may not preempt, by pod key.
-    private var preemptionHolds: [String: Int64] = [:]
-    /// A replacement starts seconds after a node has fallen silent, and a preemption cannot be taken back if the node
-    /// returns. So a replica with a sibling on an unreachable node waits for this time before it preempts.
-    private static let preemptionHoldMilliseconds: Int64 = 15_000
 
     package init() {}
 
@@ -84,7 +79,7 @@ package struct SchedulerCore: Sendable {
     package mutating func removePod(_ key: String, now: Int64) {
         let pod = pendingPods.removeValue(forKey: key)
         let nominated = nominations[key].flatMap { snapshot.node($0) }
-        (assumed[key], preemptionHolds[key]) = (nil, nil)
+        assumed[key] = nil
         queue.remove(key)
         withdrawNomination(key)
         // The room that was reserved on the nominated node is free again.
@@ -147,10 +142,10 @@ package struct SchedulerCore: Sendable {
             withdrawNomination(key)
             return Attempt(
                 pod: pod, decision: .bind(node: node), volumes: volumes, devices: reservations.map(\.claim))
-        case .unschedulable(let refusals) where holdsPreemption(of: pod, now: now):
+        case .unschedulable(let refusals) where holdsPreemption(of: pod):
             queue.markFailed(key, now: now)
             let text: String = Decider.summary(refusals.flatMap(\.refusal.reasons), nodes: snapshot.sortedSlots.count)
-            let message: String = "\(text) preemption: waits for the return of an unreachable node."
+            let message: String = "\(text) preemption: waits for the eviction of the pod that it replaces."
             return Attempt(pod: pod, decision: .refuse(message: message, preemption: nil))
         case .unschedulable(let refusals):
             queue.markUnschedulable(key, now: now)
@@ -168,13 +163,11 @@ package struct SchedulerCore: Sendable {
         }
     }
 
-    private mutating func holdsPreemption(of pod: SchedulingPod, now: Int64) -> Bool {
-        if preemptionHolds[pod.key] == nil, pod.mayPreempt, snapshot.hasPods(below: pod.priority),
-            snapshot.lossTimes.keys.contains(where: { snapshot.controllerPodCounts[pod.controllerUID]?[$0] != nil })
-        {
-            preemptionHolds[pod.key] = now + Self.preemptionHoldMilliseconds
-        }
-        return preemptionHolds[pod.key].map { now < $0 } ?? false
+    /// Kubernetes would not have a replacement before its original ends, and a preemption cannot be taken back.
+    private func holdsPreemption(of pod: SchedulingPod) -> Bool {
+        let originals: [SchedulingPod] = pod.originals.compactMap { snapshot.pod("\(pod.namespace)/\($0)") }
+        return originals.contains { !$0.isBeingDeleted && $0.controllerUID == pod.controllerUID } && pod.mayPreempt
+            && snapshot.hasPods(below: pod.priority)
     }
 
     /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
@@ -243,7 +236,7 @@ extension SchedulerCore {
     /// Records a pod that is bound to a node, and requeues the pods that this may help.
     private mutating func applyBoundPod(_ pod: SchedulingPod, now: Int64) {
         let wasPending = pendingPods.removeValue(forKey: pod.key) != nil
-        (assumed[pod.key], preemptionHolds[pod.key]) = (nil, nil)
+        assumed[pod.key] = nil
         queue.remove(pod.key)
         withdrawNomination(pod.key)
         let previous = snapshot.pod(pod.key)

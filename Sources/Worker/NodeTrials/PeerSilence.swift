@@ -68,10 +68,10 @@ package struct PeerSilence: Sendable {
     private static let (steadyInterval, doubtInterval, unprovenInterval): (Int64, Int64, Int64) = (300, 100, 1500)
     private static let silentAfter: Int64 = 1000
     private static let connectionInterval: Int64 = 1000
-    /// The leader hears of a silence for so long. By then it has replaced the pods by its own timers.
-    private static let reportedMax: Int64 = 30_000
-    /// A silence of this length that ends is a flap: a quick replacement would have been in vain. The leader then hears
-    /// of no silence of that machine for `flapMemory`.
+    /// The leader hears of a silence for so long. That outlasts an election, and the brake for a dozen lost nodes.
+    private static let reportedMax: Int64 = 120_000
+    /// A silence of this length that ends is a flap: a quick replacement would have been in vain. For `flapMemory`, the
+    /// leader then hears only of longer silences of that machine.
     private static let flap: Range<Int64> = 2000..<18_000
     private static let flapMemory: Int64 = 300_000
     /// A leader that answers within the first time has kept the endpoints current. Another one gets the second for that.
@@ -99,7 +99,8 @@ package struct PeerSilence: Sendable {
     package var reported: [String: Int64] {
         tracks.compactMapValues { track in
             let isSteady: Bool = track.flappedAt.map { clock - $0 > Self.flapMemory } ?? true
-            return isSteady && (Self.silentAfter...Self.reportedMax).contains(age(track)) ? age(track) : nil
+            let shortest: Int64 = isSteady ? Self.silentAfter : Self.flap.upperBound
+            return (shortest...Self.reportedMax).contains(age(track)) ? age(track) : nil
         }
     }
 

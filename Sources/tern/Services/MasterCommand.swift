@@ -70,10 +70,7 @@ package struct MasterCommand: AsyncParsableCommand {
     var eventTtl = TimeLength(seconds: 3600)
     @OptionGroup(title: "Controller") var controllers: ControllerArguments
     @Option(
-        help: """
-            Seconds that pods tolerate a node that is not ready, unless they say otherwise. With this flag, no \
-            replica is replaced earlier. [default: 300]
-            """)
+        help: "Seconds that pods tolerate a node that is not ready, unless they say otherwise. [default: 300]")
     var defaultNotReadyTolerationSeconds: Int64?
     @Option(
         help: """

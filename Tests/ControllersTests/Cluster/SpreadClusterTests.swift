@@ -24,7 +24,7 @@ import Testing
         await cluster.stop()
     }
 
-    @Test func `a leaving pod that loses its set counts for the quota again`() async throws {
+    @Test func `a leaving pod that loses its set loses its condition`() async throws {
         let cluster = try await LoopsCluster()
         do {
             let bare: JSON = [
@@ -39,6 +39,71 @@ import Testing
         await cluster.stop()
     }
 
+    @Test func `a pod stays when admission refuses its eviction, and its replacement goes`() async throws {
+        let cluster = try await LoopsCluster()
+        do { try await refuseEvictions(in: cluster) } catch { Issue.record(error) }
+        await cluster.stop()
+    }
+
+    @Test func `a leaving pod lends its quota to its replacement, and to no other pod`() async throws {
+        let cluster = try await LoopsCluster()
+        do { try await lendQuota(in: cluster) } catch { Issue.record(error) }
+        await cluster.stop()
+    }
+
+    private func refuseEvictions(in cluster: LoopsCluster) async throws {
+        let rule: JSON = [
+            "apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods/eviction"]
+        ]
+        let specs: [String: JSON] = [
+            "validatingadmissionpolicies": [
+                "matchConstraints": ["resourceRules": [rule]], "validations": [["expression": "false"]]
+            ],
+            "validatingadmissionpolicybindings": ["policyName": "stay", "validationActions": ["Deny"]]
+        ]
+        for (resource, spec) in specs {
+            _ = try await cluster.client.create(
+                GroupVersionResource("admissionregistration.k8s.io", "v1", resource), namespace: nil,
+                ["metadata": ["name": "stay"], "spec": spec])
+        }
+        try await cluster.join("w1")
+        _ = try await cluster.make(.deployments, deployment("web"))
+        try await cluster.until("both pods") { try await homes(cluster, "web") == ["w1", "w1"] }
+        let before = Set(try await cluster.pods().map(\.uid))
+        try await cluster.join("w2")
+        try await cluster.until("the refusal") {
+            try await cluster.client.list(.events, namespace: "default", ListOptions()).items
+                .contains { $0["reason"] == "SpreadingRefused" }
+        }
+        try await cluster.until("only the original pods") { Set(try await cluster.pods().map(\.uid)) == before }
+    }
+
+    private func lendQuota(in cluster: LoopsCluster) async throws {
+        func used(_ name: String) async throws -> JSON? {
+            try await cluster.client.get(.resourceQuotas, namespace: "default", name: "q")["status", "used", name]
+        }
+        try await cluster.join("w1")
+        let hard: JSON = ["pods": "1", "count/pods": "9"]
+        _ = try await cluster.make(.resourceQuotas, ["metadata": ["name": "q"], "spec": ["hard": hard]])
+        _ = try await cluster.make(.deployments, deployment("web") { $0["spec", "replicas"] = 1 })
+        try await cluster.until("the pod") { try await homes(cluster, "web") == ["w1"] }
+        let old = try #require(try await cluster.pods().first)
+        try await cluster.client.askForReplacement(of: old)
+        try await cluster.until("the replacement") { try await homes(cluster, "web") == ["w1", "w1"] }
+        // A new limit makes the controller count again.
+        _ = try await cluster.client.patch(
+            .resourceQuotas, namespace: "default", name: "q", subresource: nil, type: .merge,
+            ["spec": ["hard": ["secrets": "1"]]])
+        try await cluster.until("the new count") { try await used("secrets") == "0" }
+        #expect(try await [used("pods"), used("count/pods")] == ["1", "2"])
+        let stranger: JSON = [
+            "metadata": ["name": "stranger", "annotations": ["tern.local/replaces": .string(old.name)]],
+            "spec": ["containers": [["name": "c", "image": "web:1"]]]
+        ]
+        let refusal = await #expect(throws: StatusError.self) { try await cluster.make(.pods, stranger) }
+        #expect(refusal?.message.contains("exceeded quota") == true)
+    }
+
     private func spread(in cluster: LoopsCluster) async throws {
         try await cluster.join("w1")
         let staying = [
@@ -46,6 +111,11 @@ import Testing
             deployment("a-surge") { $0["spec", "strategy", "rollingUpdate"] = ["maxSurge": 0, "maxUnavailable": 1] },
             deployment("a-scratch") { $0["spec", "template", "spec", "volumes"] = [["name": "v", "emptyDir": [:]]] },
             deployment("a-tied") { $0["spec", "template", "spec", "nodeSelector"] = ["kubernetes.io/hostname": "w1"] },
+            deployment("a-unsafe") {
+                $0["spec", "template", "metadata", "annotations"] = [
+                    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false"
+                ]
+            },
             deployment("a-budget")
         ]
         let budget: JSON = [

@@ -1,26 +1,26 @@
-// A replacement for a replica on an unreachable node does not preempt at once, because the node may return.
+// A replacement preempts no pod while its original exists, because Kubernetes would not have it yet.
 import API
 import Scheduler
 import Testing
 
 struct PreemptionHoldTests {
     @Test(arguments: [false, true])
-    func `a replica waits before it preempts only if it has a sibling on an unreachable node`(hasSibling: Bool) throws {
+    func `only a replacement waits before it preempts, until its original is evicted`(isReplacement: Bool) throws {
         let set: JSON = ["apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": ["name": "r", "uid": "r1"]]
-        let taint: JSON = [
-            "key": "node.kubernetes.io/unreachable", "effect": "NoSchedule", "timeAdded": "2026-01-01T00:00:00Z"
-        ]
         var (core, random) = (SchedulerCore(), SystemRandomNumberGenerator())
+        var (old, new) = (pod("old", on: "w2", owner: set), pod("new", owner: set, priority: 1000))
+        if isReplacement { new["metadata", "annotations", "tern.local/replaces"] = "gone,old" }
+        let taint: JSON = ["key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"]
         core.apply(node: SchedulingNode(node("w1", pods: "1")), now: 0)
         core.apply(node: SchedulingNode(node("w2", taints: [taint])), now: 0)
-        core.apply(pod: SchedulingPod(pod("job", on: "w1")), now: 0)
-        if hasSibling { core.apply(pod: SchedulingPod(pod("old", on: "w2", owner: set)), now: 0) }
-        core.apply(pod: SchedulingPod(pod("new", owner: set, priority: 1000)), now: 0)
-        let first = stride(from: Int64(0), to: 60_000, by: 500).first { now in
+        for each in [pod("job", on: "w1"), old, new] { core.apply(pod: SchedulingPod(each), now: 0) }
+        old["metadata", "deletionTimestamp"] = .string(Timestamp.seconds(epoch))
+        let first = stride(from: Int64(0), to: 400_000, by: 500).first { now in
+            if now == 300_000 { core.apply(pod: SchedulingPod(old), now: now) }
             guard let attempt = core.next(now: now, using: &random) else { return false }
             if case .refuse(_, .some) = attempt.decision { return true }
             return attempt.needsPreemptionSearch
         }
-        #expect((hasSibling ? 15_000...25_000 : 0...0).contains(try #require(first)))
+        #expect((isReplacement ? 300_000...310_000 : 0...0).contains(try #require(first)))
     }
 }

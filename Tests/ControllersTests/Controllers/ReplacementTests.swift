@@ -9,27 +9,15 @@ struct ReplacementTests {
         "spec": ["replicas": 1, "selector": ["matchLabels": ["app": "web"]]]
     ]
 
-    private func evicted(by key: String) -> JSON {
-        var replica = pod("old", on: "w1", owner: set)
+    @Test func `an eviction keeps no pod running for a replacement`() {
         var memory = TaintMemory()
-        let lost = NodeView(node("w1", taints: [["key": .string(key), "effect": "NoExecute"]]))
-        for case .patch(.pods, _, _, _, let patch) in memory.changes(lost, [PodView(replica)], now: epoch).joined() {
-            replica["status"] = patch["status"]
+        let lost = NodeView(node("w1", taints: [["key": "node.kubernetes.io/unreachable", "effect": "NoExecute"]]))
+        let changes = memory.changes(lost, [PodView(pod("old", on: "w1", owner: set))], now: epoch).joined()
+        var types: [JSON?] = []
+        for case .patch(.pods, _, _, _, let patch) in changes {
+            types += (patch["status", "conditions"]?.elements ?? []).map { $0["type"] }
         }
-        replica["metadata", "deletionTimestamp"] = .string(Timestamp.seconds(epoch + 30 * second))
-        return replica
-    }
-
-    @Test func `only the replica of an unreachable node leaves the quota at once`() {
-        #expect(QuotaUsage.of(evicted(by: "node.kubernetes.io/unreachable"), .pods, now: 0)["pods"] == nil)
-        #expect(QuotaUsage.of(evicted(by: "example.com/repair"), .pods, now: 0)["pods"] != nil)
-    }
-
-    @Test(arguments: [true, false]) func `the old replica is released when the new one is ready`(isReady: Bool) {
-        let new = pod("new", on: "w2", status: readyStatus("10.0.0.1", ready: isReady), owner: set)
-        let pods = [evicted(by: "node.kubernetes.io/unreachable"), new].map { PodView($0) }
-        let changes = ReplicaPlan(.replicaSet, set, now: epoch).changes(pods)
-        #expect(changes.summaries.contains("patch pods old/status") == isReady)
+        #expect(types == ["DisruptionTarget"])
     }
 
     @Test func `a node that may be booting gets no new pods, and keeps its own`() {

@@ -1,66 +1,75 @@
-// Replicas that a drain or a shutdown wants off their node.
+// Replicas that a drain, a shutdown or spreading wants off their node.
 import API
 import Controllers
 import Testing
 
 struct LeavingReplicaTests {
-    private let set: JSON = [
-        "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": ["name": "r", "namespace": "default", "uid": "r1"],
-        "spec": ["replicas": 1, "selector": ["matchLabels": ["app": "web"]]]
-    ]
-
-    private var leaving: JSON {
-        var replica = pod("old", on: "w1", status: readyStatus("10.0.0.1", ready: true), owner: set)
-        var condition = Replacement.awaited.condition
-        condition["lastTransitionTime"] = .string(Timestamp.seconds(epoch))
-        replica["status", "conditions"] = .array((replica["status", "conditions"]?.elements ?? []) + [condition])
-        return replica
+    private func asked(reason: JSON? = nil) -> ReplicaStage {
+        var stage = ReplicaStage(["old": "w1", "other": "w1"])
+        stage.ask(for: "old", reason: reason)
+        #expect(stage.step() == ["create n1 for old"])
+        return stage
     }
 
-    /// Returns the set's changes to pods. A change of the condition appears as its new value.
-    private func steps(_ pods: [JSON], after seconds: Int64 = 0, mayOverlap: Bool = true) -> [String] {
-        let now = epoch + seconds * second
-        let deployment: JSON = ["spec": ["strategy": ["type": mayOverlap ? "RollingUpdate" : "Recreate"]]]
-        let rules = ReplacementRules(of: set, deployment: deployment, now: now)
-        let plan = ReplicaPlan(.replicaSet, set, now: now, rules: rules)
-        let changes = plan.changes(pods.map { PodView($0) }).flatMap {
-            if case .inParallel(let list) = $0 { list } else { [$0] }
-        }
-        return changes.compactMap { change in
-            switch change {
-            case .patch(.pods, _, _, _, let patch): patch["status", "conditions"]?[0]?["status"]?.string ?? "lapsed"
-            case .delete(.pods, _, _): "delete"
-            default: change.summary.contains(" pods") ? "create" : nil
-            }
-        }
-    }
-
-    @Test func `a leaving replica may end only when its replacement is ready`() {
-        #expect(steps([leaving]) == ["create"])
-        for isReady in [false, true] {
-            let new = pod("new", on: "w2", status: readyStatus("10.0.0.2", ready: isReady), owner: set)
-            #expect(steps([leaving, new]) == (isReady ? ["True"] : []))
-        }
-    }
-
-    @Test func `a replica that must run once at most may end at once, and gets no second copy`() {
-        #expect(steps([leaving], mayOverlap: false) == ["True"])
+    @Test(arguments: [nil, "Spreading"] as [JSON?], [false, true])
+    func `a leaving replica may end only when its replacement is ready, and its set ends no pod`(
+        reason: JSON?, isReady: Bool
+    ) {
+        var stage = asked(reason: reason)
+        stage.run("n1", on: "w2", ready: isReady)
+        #expect(stage.step() == [] && stage.step() == [])
+        #expect(stage.state(of: "old") == (isReady ? .ready : .awaited))
     }
 
     @Test func `a replacement without a node holds nobody up`() {
-        let status: JSON = ["conditions": [["type": "PodScheduled", "status": "False", "reason": "Unschedulable"]]]
-        #expect(steps([leaving, pod("new", status: status, owner: set)]) == ["True"])
+        var stage = asked()
+        stage.setCondition(["type": "PodScheduled", "status": "False", "reason": "Unschedulable"], "n1")
+        #expect(stage.step() == [] && stage.state(of: "old") == .ready)
     }
 
-    @Test func `a request that nobody follows up lapses`() {
-        let new = pod("new", on: "w2", owner: set)
-        #expect(steps([leaving, new], after: 181) == ["delete", "lapsed"])
+    @Test func `a request that nobody follows up lapses, and its replacement goes`() {
+        var stage = asked()
+        stage.run("n1", on: "w2")
+        stage.now += 181 * second
+        #expect(stage.step() == ["delete n1"] && stage.state(of: "old") == nil)
+    }
+
+    @Test func `spreading is given up when the replacement lands on the same node`() {
+        var stage = asked(reason: "Spreading")
+        stage.run("n1", on: "w1")
+        #expect(stage.step() == ["delete n1"] && stage.state(of: "old") == nil)
+    }
+
+    @Test func `a shutdown gets its answer although its node is not ready`() {
+        var stage = asked()
+        stage.outages["w1"] = .workerStopped
+        stage.run("n1", on: "w2")
+        #expect(stage.step() == [] && stage.state(of: "old") == .ready)
     }
 
     @Test(arguments: [("Terminated", true), ("NodeShutdown", true), ("Evicted", false)])
     func `only the replicas that a shutdown has ended are deleted`(reason: String, isDeleted: Bool) {
-        let ended = pod("old", on: "w1", status: ["phase": "Failed", "reason": .string(reason)], owner: set)
-        let new = pod("new", on: "w2", owner: set)
-        #expect(steps([ended, new]) == (isDeleted ? ["delete"] : []))
+        var stage = asked()
+        stage.pods["old"]?["status"] = ["phase": "Failed", "reason": .string(reason)]
+        #expect(stage.step() == (isDeleted ? ["delete old"] : []))
+    }
+
+    @Test(
+        arguments: [
+            (["maxUnavailable": 0], 0), (["minAvailable": "100%"], 0), (["minAvailable": 2], 0),
+            (["minAvailable": 1], 1), (["maxUnavailable": 1], 1)
+        ] as [(JSON, Int64)])
+    func `a replacement allows no further eviction, and counts when its original is evicted`(spec: JSON, count: Int64) {
+        var stage = asked()
+        stage.run("n1", on: "w2")
+        func allowed() -> Int64? {
+            let budget: JSON = ["metadata": ["name": "b", "generation": 1], "spec": spec]
+            return DisruptionPlan.changes(budget, pods: stage.pods.values.map { PodView($0) }, now: epoch) {
+                .success(ControllerScale(uid: $0.uid, replicas: 2))
+            }.updated(.podDisruptionBudgets, "status")?["status", "disruptionsAllowed"]?.int
+        }
+        #expect(allowed() == count)
+        stage.pods["old"]?["metadata", "deletionTimestamp"] = .string(Timestamp.seconds(epoch))
+        #expect(allowed() == count)
     }
 }

@@ -75,7 +75,7 @@ final class KubeletProcess: @unchecked Sendable {
                 silences[peer.name] =
                     peer.answersPings && worker.answersPings ? 0 : silences[peer.name].map { $0 + 1000 }
             }
-            let reported: [String: Int64] = silences.filter { (1000...30_000).contains($0.value) }
+            let reported: [String: Int64] = silences.filter { (1000...120_000).contains($0.value) }
             guard !reported.isEmpty, isAlive, worker.cuts == 0 else { continue }
             world.masters.first { $0.store === world.log.leader }?.hear(reported, from: worker.name)
         }

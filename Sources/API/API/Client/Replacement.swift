@@ -1,6 +1,6 @@
-// The state of a replica that is to leave its node: in a drain, at a shutdown, or because the node is unreachable. Its
-// controller starts another replica beside it, and it counts for no quota. It is a condition, because users cannot write
-// a pod's status.
+// The state of a replica that is to leave its node: in a drain, at a shutdown, or because the node is lost. Its
+// controller starts a replacement beside it, which uses the same quota. It is a condition, because users cannot write a
+// pod's status.
 package enum Replacement: String, Sendable {
     case awaited = "False"
     /// The pod may end: its replacement is ready, or none can start before it has ended.
@@ -26,6 +26,26 @@ package enum Replacement: String, Sendable {
     }
 
     package var condition: JSON { ["type": .string(Self.conditionType), "status": .string(rawValue)] }
+
+    /// The annotation of a replacement. It names the pod for which it was started, and then the one which that replaces.
+    package static let annotation: String = "tern.local/replaces"
+    /// A replacement may get a replacement too, but that one gets none.
+    package static let depthMax: Int = 2
+
+    /// The names of the pods that this one was started for, the nearest first. When they have ended, it is an ordinary
+    /// replica.
+    package static func originals(of pod: JSON) -> [String] {
+        let names: String? = pod["metadata", "annotations", annotation]?.string
+        return names?.split(separator: ",").prefix(depthMax).map(String.init) ?? []
+    }
+
+    /// The quota that `pod` need not be charged, because it is the replacement of `original`. Both count as objects.
+    package static func quota(lentBy original: JSON, to pod: JSON, now: Double) -> [String: Quantity] {
+        guard Replacement(of: original) != nil, applies(to: pod),
+            original.controllerReference?["uid"] == pod.controllerReference?["uid"]
+        else { return [:] }
+        return QuotaUsage.of(original, .pods, now: now).filter { $0.key != QuotaUsage.countName(.pods) }
+    }
 }
 
 extension ObjectClient {

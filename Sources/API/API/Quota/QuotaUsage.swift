@@ -29,7 +29,7 @@ package enum QuotaUsage {
     /// object.
     private static func isCharged(_ pod: JSON, now: Double) -> Bool {
         if ["Failed", "Succeeded"].contains(pod["status", "phase"]?.string ?? "") { return false }
-        return Replacement(of: pod) == nil && now <= chargedUntil(pod) ?? now
+        return now <= chargedUntil(pod) ?? now
     }
 
     /// When a pod that is being deleted stops counting, in seconds since 1970; nil for any other pod.

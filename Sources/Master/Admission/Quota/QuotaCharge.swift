@@ -11,6 +11,8 @@ package struct QuotaCharge: Sendable {
     private let old: JSON?
     private let usage: [String: Quantity]
     private let now: Double
+    /// The pod that a new pod replaces, and whose quota it uses.
+    private var original: JSON?
     /// Builds the write's 403 error from a reason.
     private let forbidden: @Sendable (String) -> StatusError
 
@@ -25,6 +27,15 @@ package struct QuotaCharge: Sendable {
         now = write.now
         usage = QuotaUsage.of(write.object, resource, now: write.now)
         forbidden = { write.forbidden($0) }
+    }
+
+    /// Charges a replacement only what it needs beyond its original, which `pod` finds by name. Only the controllers get
+    /// this, because they start one replacement for each pod.
+    package mutating func borrow(for user: UserInfo, pod: (String) -> JSON?) {
+        guard resource == GroupVersionResource.pods.stored, old == nil, user.groups.contains("system:masters") else {
+            return
+        }
+        original = Replacement.originals(of: object).first.flatMap(pod)
     }
 
     /// Whether quotas must check the write: any create, and those updates of pods, Services and claims that can
@@ -60,6 +71,10 @@ package struct QuotaCharge: Sendable {
         if let old, scopes.matches(old, resource) {
             let oldUsage = QuotaUsage.of(old, resource, now: now)
             for (name, amount) in increase { increase[name] = max(.zero, amount - (oldUsage[name] ?? .zero)) }
+        }
+        if let original, scopes.matches(original, resource) {
+            let lent: [String: Quantity] = Replacement.quota(lentBy: original, to: object, now: now)
+            for (name, amount) in increase { increase[name] = max(.zero, amount - (lent[name] ?? .zero)) }
         }
         increase = increase.filter { !$0.value.isZero }
         if increase.isEmpty { return nil }

@@ -18,9 +18,14 @@ enum QuotaPlan {
             used[member.key] = isUncounted ? Quantity(quota["status", "used", member.key]) ?? .zero : .zero
         }
         for (resource, items) in objects {
-            for item in items where scopes.matches(item, resource) {
-                for (name, amount) in QuotaUsage.of(item, resource, now: now) {
-                    if let sum = used[name] { used[name] = sum + amount }
+            let counted: [JSON] = items.filter { scopes.matches($0, resource) }
+            var lenders: [String: JSON] = [:]
+            for item in counted where resource == .pods && Replacement(of: item) != nil { lenders[item.name] = item }
+            for item in counted {
+                let usage: [String: Quantity] = QuotaUsage.of(item, resource, now: now)
+                let lent: [String: Quantity] = usage["pods"] == nil ? [:] : borrow(for: item, from: &lenders, now: now)
+                for (name, amount) in usage {
+                    if let sum = used[name] { used[name] = sum + max(.zero, amount - (lent[name] ?? .zero)) }
                 }
             }
         }
@@ -31,6 +36,17 @@ enum QuotaPlan {
         var changed = quota
         changed["status"] = status
         return changed
+    }
+
+    /// The usage that a replacement shares with its original. Each original lends to one pod.
+    private static func borrow(for pod: JSON, from lenders: inout [String: JSON], now: Double) -> [String: Quantity] {
+        for name in Replacement.originals(of: pod) where name != pod.name {
+            let lent: [String: Quantity] = lenders[name].map { Replacement.quota(lentBy: $0, to: pod, now: now) } ?? [:]
+            if lent.isEmpty { continue }
+            lenders[name] = nil
+            return lent
+        }
+        return [:]
     }
 
     /// Compares two statuses by the values of their quantities, so that `1Gi` equals `1024Mi`.

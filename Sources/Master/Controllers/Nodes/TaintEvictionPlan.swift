@@ -42,9 +42,7 @@ package struct TaintMemory: Sendable {
                 continue
             }
             if deadline <= now {
-                let isUnreachable: Bool = taintTimes.keys.allSatisfy { $0.key == NodeLifecyclePlan.unreachable }
-                let isReplica: Bool = ["ReplicaSet", "ReplicationController"].contains(pod.owner?.kind)
-                changes.append(TaintEvictionPlan.evict(pod, now, awaitsReplacement: isUnreachable && isReplica))
+                changes.append(TaintEvictionPlan.evict(pod, now))
             } else {
                 deadlines[pod.key] = deadline
             }
@@ -84,14 +82,13 @@ enum TaintEvictionPlan {
         .event(pod, "TaintManagerEviction", "Cancelling deletion of Pod \(pod.key)")
     }
 
-    static func evict(_ pod: PodView, _ now: Int64, awaitsReplacement: Bool) -> [Change] {
+    static func evict(_ pod: PodView, _ now: Int64) -> [Change] {
         let condition = Conditions.make(
             "DisruptionTarget", "True", "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint",
             now: now)
-        let conditions: JSON = awaitsReplacement ? [condition, Replacement.awaited.condition] : [condition]
         return [
             .event(pod, "TaintManagerEviction", "Marking for deletion Pod \(pod.key)"),
-            .patch(.pods, Target(pod), subresource: "status", .strategic, ["status": ["conditions": conditions]]),
+            .patch(.pods, Target(pod), subresource: "status", .strategic, ["status": ["conditions": [condition]]]),
             .delete(.pods, Target(pod), DeleteOptions(uid: pod.uid))
         ]
     }

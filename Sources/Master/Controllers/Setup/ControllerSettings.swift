@@ -19,16 +19,12 @@ package struct ControllerSettings: Sendable {
 
 /// When a replica of a lost node is replaced before its eviction, which Kubernetes never does.
 package struct EarlyReplacement: Sendable {
-    /// The keys of the taints that start a replacement.
-    let taints: Set<String>
+    let isOn: Bool
     /// The toleration that admission adds. A pod with another one was given it on purpose, and waits for its eviction.
     let defaultTolerationSeconds: Int64
 
-    package init(ifNotReady: Bool = true, ifUnreachable: Bool = true, defaultTolerationSeconds: Int64 = 300) {
-        taints = Set(
-            (ifNotReady ? ["node.kubernetes.io/not-ready"] : [])
-                + (ifUnreachable ? ["node.kubernetes.io/unreachable"] : []))
-        self.defaultTolerationSeconds = defaultTolerationSeconds
+    package init(isOn: Bool = true, defaultTolerationSeconds: Int64 = 300) {
+        (self.isOn, self.defaultTolerationSeconds) = (isOn, defaultTolerationSeconds)
     }
 }
 

@@ -107,6 +107,11 @@ package final class PodView: Sendable {
     let replacementCause: ReplacementCause?
     /// When the replacement was asked for; 0 if that is unknown.
     let replacementAskedAt: Int64
+    /// The names of the pods that this one was started for, the nearest first.
+    let originals: [String]
+    let volumes: PodVolumes
+    /// False if the pod asks, with the cluster autoscaler's annotation, not to be moved.
+    let isSafeToEvict: Bool
     /// Whether the scheduler has found no node for the pod.
     package let isUnschedulable: Bool
 
@@ -160,6 +165,9 @@ package final class PodView: Sendable {
         let replaced: JSON? = replacement == nil ? nil : Replacement.condition(of: json)
         replacementCause = replaced.map { ReplacementCause(rawValue: $0["reason"]?.string ?? "") ?? .request }
         replacementAskedAt = replaced?["lastTransitionTime"]?.string.flatMap(Timestamp.milliseconds) ?? 0
+        originals = Replacement.originals(of: json)
+        volumes = PodVolumes(spec)
+        isSafeToEvict = json["metadata", "annotations", "cluster-autoscaler.kubernetes.io/safe-to-evict"] != "false"
         isUnschedulable = scheduledCondition?["status"] == "False"
         isEdited = json.generation > 1
         isFenceable = FenceTerms.applies(to: json)

@@ -1,15 +1,13 @@
 // Why a replica has the condition of a `Replacement`. The raw value is the condition's reason.
 
 package enum ReplacementCause: String, Sendable {
-    /// A drain, a shutdown or an eviction has asked, and ends the pod itself.
+    /// A drain or a shutdown has asked, and ends the pod itself.
     case request = ""
     case nodeLost = "NodeLost"
     /// The node is back, and the pod is not ready yet.
     case nodeReturned = "NodeReturned"
     /// All replicas share one node, and another node has room.
     case spread = "Spreading"
-
-    var followsLoss: Bool { self == .nodeLost || self == .nodeReturned }
 
     /// The text of the pod's event; nil if there is none.
     func explanation(node: String) -> String? {

@@ -1,5 +1,5 @@
 // Takes the condition of a `Replacement` from a pod that has lost its ReplicaSet, as by a new label or an orphaning
-// deletion. No set would ever answer it, and the pod would count for no quota.
+// deletion. No set would ever answer it.
 import API
 
 struct DisownedReplicaLoop: ControllerArea {

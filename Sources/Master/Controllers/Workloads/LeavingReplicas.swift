@@ -1,117 +1,158 @@
-// Decides about the replicas of one set that are to leave their node (`Replacement`). Such a pod does not count, so the
-// set starts another one beside it. Whoever has asked then ends the pod. If the controllers have asked, the pod counts
-// again later, and the set ends its worst pod. No I/O.
+// Decides about the replicas of one set that are to leave their node (`Replacement`). Such a pod still counts, and gets
+// one replacement beside it, which does not. Whoever has asked then ends the pod. If the reason passes, the replacement
+// goes, and no other pod. No I/O.
 import API
 
 struct LeavingReplicas {
-    /// A request lapses after this time, because whoever has asked may have stopped. A pod has as long to become ready
-    /// after the return of its node.
-    private static let patienceMilliseconds: Int64 = 180_000
+    /// A request lapses after this time, because whoever has asked may have stopped.
+    private static let requestMilliseconds: Int64 = 180_000
+    /// A pod has this time to become ready after the return of its node: no less than it tolerates the node's absence.
+    private static let returnMilliseconds: Int64 = 300_000
 
-    /// The active pods that count as replicas.
-    private(set) var staying: [PodView] = []
-    /// The active pods that do not count.
-    private(set) var leaving: [PodView] = []
-    /// The staying pods that have not counted until now.
-    private(set) var rejoining: [PodView] = []
-    /// These precede the creation of pods, which needs the quota that they free.
-    private(set) var marks: [Change] = []
-    /// These follow the creation and deletion of pods.
-    private(set) var answers: [Change] = []
+    /// What becomes of a pod and its replacement.
+    private enum Course {
+        /// The pod stays, without a condition and without a replacement.
+        case stays
+        /// The pod needs a replacement.
+        case isReplaced(ReplacementCause)
+        /// Its node answers again, and it keeps its replacement until it is ready.
+        case recovers(ReplacementCause)
+        /// The pod was asked to leave, and may have no replacement before it has ended.
+        case leavesFirst
+        /// The pod has not recovered, and its replacement takes its place.
+        case yields
+    }
+
+    /// These precede the creation of pods, which use the quota of the marked ones.
+    private(set) var changes: [Change] = []
+    /// For each replacement to create, the pods that it replaces, the nearest first.
+    private(set) var missing: [[PodView]] = []
+    private let lineage: ReplicaLineage
+    private let rules: ReplacementRules
+    private let minReadySeconds: Int64
     private let now: Int64
 
-    /// `pods` are those of the set that have not finished.
-    init(_ pods: [PodView], wanted: Int64, now: Int64, rules: ReplacementRules, isAvailable: (PodView) -> Bool) {
-        self.now = now
-        var others: [PodView] = []
-        // The marked pods come first, so that the limits below keep choosing the same ones.
-        let marked: [PodView] = pods.filter { $0.replacement != nil }.sorted { $0.uid < $1.uid }
-        for pod in marked + pods.filter({ $0.replacement == nil }) where pod.isActive {
-            // A drain or a shutdown that has asked for a serving pod still needs its answer.
-            let isAsked: Bool = pod.replacementCause == .request && pod.isReady && timeLeft(for: pod) > 0
-            // The limit ends the creation of pods if each replacement lands on a lost node too.
-            let wait: Int64? = !isAsked && leaving.count / 2 < wanted ? rules.waitAfterLoss(pod) : nil
-            if wait == 0 || (wait != nil && pod.replacementCause?.followsLoss == true) {
-                leaving.append(pod)
-                if pod.replacementCause != .nodeLost { marks += Self.ask(for: pod, .nodeLost, now: now) }
-                continue
-            }
-            if let wait { answers.append(.requeue(milliseconds: wait)) }
-            others.append(pod)
-        }
-        // A set that is scaled down needs no replacement for the pods that it has too many.
-        let asked: [PodView] = others.filter { $0.replacementCause == .request && rules.mayOverlap($0) }
-        let granted: Set<String> = Set(asked.prefix(Int(clamping: max(0, wanted))).map(\.uid))
-        let counted: [PodView] = others.filter {
-            $0.replacementCause == nil || ($0.replacementCause == .request && !granted.contains($0.uid))
-        }
-        // A replica without a node may need the place of a leaving one.
-        let isSettled: Bool = counted.count { isAvailable($0) || $0.isUnschedulable } >= wanted
-        for pod in others {
-            decide(pod, isGranted: granted.contains(pod.uid), isSettled: isSettled, isWanted: wanted > 0)
-        }
-        for pod in pods where pod.isBeingDeleted && pod.replacement == .awaited && isSettled {
-            answers.append(Self.set(Replacement.ready.condition, of: pod))
-        }
+    init(_ lineage: ReplicaLineage, rules: ReplacementRules, minReadySeconds: Int64, now: Int64) {
+        (self.lineage, self.rules, self.minReadySeconds, self.now) = (lineage, rules, minReadySeconds, now)
     }
 
-    private mutating func decide(_ pod: PodView, isGranted: Bool, isSettled: Bool, isWanted: Bool) {
-        let isPending: Bool
+    /// The pod that stands for a replica in the set's status: the original, unless only a replacement serves.
+    func serving(for pod: PodView) -> PodView {
+        let pods: [PodView] = [pod] + lineage.additions(to: pod)
+        return pods.first(where: isAvailable) ?? pods.first(where: \.isReady) ?? pod
+    }
+
+    /// Ends replicas that the set has too many. Their replacements go first, or they would become replicas.
+    mutating func scaleDown(_ surplus: [PodView]) {
+        end(surplus.flatMap(lineage.additions))
+        if !surplus.isEmpty { changes.append(.inParallel(surplus.map(Self.deletion))) }
+    }
+
+    /// Decides about a pod that the set keeps. `ancestors` are the pods that it replaces.
+    mutating func keep(_ pod: PodView, ancestors: [PodView] = []) {
+        let own: [PodView] = lineage.replacements(of: pod)
+        let replacement: PodView? = own.first(where: isAvailable) ?? own.first
+        switch course(of: pod, replacement, isDeepest: ancestors.count >= Replacement.depthMax) {
+        case .stays:
+            undo(own, of: pod)
+            if pod.replacement != nil { changes.append(Self.withdrawal(for: pod)) }
+            return
+        case .leavesFirst:
+            undo(own, of: pod)
+            return release(pod)
+        case .yields:
+            let options = DeleteOptions(uid: pod.uid, resourceVersion: pod.resourceVersion)
+            return changes.append(.delete(.pods, Target(pod), options))
+        case .recovers(let cause):
+            if pod.replacementCause != cause { changes.append(Self.mark(pod, cause, now: now)) }
+        case .isReplaced(let cause):
+            if pod.replacementCause != cause { changes += Self.ask(for: pod, cause, now: now) }
+            if replacement == nil { missing.append([pod] + ancestors) }
+            // A replacement without a node may need the place of the pod.
+            let isOver: Bool = replacement.map { isAvailable(serving(for: $0)) || $0.isUnschedulable } ?? false
+            if isOver, cause != .nodeLost { release(pod) }
+        }
+        undo(own.filter { $0 !== replacement }, of: pod)
+        if let replacement { keep(replacement, ancestors: [pod] + ancestors) }
+    }
+
+    /// Lets the kubelets stop the deleted pods that serve on, when `isComplete` says that the set needs them no longer.
+    mutating func release(deleted pods: [PodView], isComplete: Bool) {
+        for pod in pods where pod.replacement == .awaited && (isComplete || !rules.mayOverlap(pod)) { release(pod) }
+    }
+
+    private mutating func course(of pod: PodView, _ replacement: PodView?, isDeepest: Bool) -> Course {
+        let isLost: Bool = rules.isLost(pod)
+        guard isLost || pod.replacementCause != nil else { return .stays }
+        let mayOverlap: Bool = !isDeepest && rules.mayOverlap(pod)
+        if isLost, mayOverlap { return .isReplaced(.nodeLost) }
         switch pod.replacementCause {
-        case nil: return staying.append(pod)
-        case .nodeLost where isWanted && !pod.isReady:
-            leaving.append(pod)
-            return marks += Self.ask(for: pod, .nodeReturned, now: now)
-        case .nodeLost, .nodeReturned: isPending = isWanted && !pod.isReady
-        case .spread: isPending = isWanted && !isSettled
-        case .request: isPending = true
-        }
-        guard isPending, timeLeft(for: pod) > 0 else {
-            staying.append(pod)
-            return rejoining.append(pod)
-        }
-        answers.append(.requeue(milliseconds: timeLeft(for: pod)))
-        if pod.replacementCause != .request || isGranted { leaving.append(pod) } else { staying.append(pod) }
-        if pod.replacementCause == .request, pod.replacement == .awaited, isSettled || !isGranted {
-            answers.append(Self.set(Replacement.ready.condition, of: pod))
+        case nil: return .stays
+        case .request:
+            guard waits(for: pod, Self.requestMilliseconds) else { return .stays }
+            return mayOverlap ? .isReplaced(.request) : .leavesFirst
+        case .spread:
+            let isInVain: Bool = replacement.map { $0.isUnschedulable || $0.nodeName == pod.nodeName } ?? false
+            return mayOverlap && !isInVain && waits(for: pod, Self.requestMilliseconds) ? .isReplaced(.spread) : .stays
+        case .nodeLost, .nodeReturned:
+            guard mayOverlap, !isAvailable(pod), let replacement else { return .stays }
+            // While the node is not ready, only the eviction may end the pod.
+            guard rules.isNodeReady(pod) else { return .recovers(.nodeLost) }
+            if pod.replacementCause == .nodeLost || pod.isReady || waits(for: pod, Self.returnMilliseconds) {
+                return .recovers(.nodeReturned)
+            }
+            let isHopeless: Bool = now > pod.replacementAskedAt && pod.isSafeToEvict
+            return isHopeless && isAvailable(serving(for: replacement)) ? .yields : .stays
         }
     }
 
-    private func timeLeft(for pod: PodView) -> Int64 {
-        Self.patienceMilliseconds &- abs(now &- pod.replacementAskedAt)
+    /// Whether the pod's condition is younger than `patience`. If so, the set is planned again at that age.
+    private mutating func waits(for pod: PodView, _ patience: Int64) -> Bool {
+        let left: Int64 = patience &- abs(now &- pod.replacementAskedAt)
+        if left > 0 { changes.append(.requeue(milliseconds: left)) }
+        return left > 0
     }
 
-    /// The changes that end the surplus pods. If a replacement has caused the surplus, they serve until all nodes have
-    /// taken them out of their Services.
-    func endings(of surplus: [PodView]) -> [Change] {
-        let deletions: [Change] = surplus.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }
-        guard !rejoining.isEmpty else { return surplus.isEmpty ? [] : [.inParallel(deletions)] }
-        let ended: Set<String> = Set(surplus.map(\.uid))
-        let lists: [[Change]] = [
-            surplus.filter { $0.isReady || $0.replacement != nil }.map {
-                Self.set(Replacement.ready.condition, of: $0)
-            },
-            deletions, rejoining.filter { !ended.contains($0.uid) }.map(Self.withdrawal)
-        ]
-        return lists.filter { !$0.isEmpty }.map { .inParallel($0) }
+    private func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) }
+
+    private mutating func release(_ pod: PodView) {
+        if pod.replacement == .awaited { changes.append(Self.set(Replacement.ready.condition, of: pod)) }
     }
+
+    /// Ends replacements of the pod, unless it has been evicted since the cache saw it.
+    private mutating func undo(_ replacements: [PodView], of pod: PodView) {
+        guard !replacements.isEmpty else { return }
+        changes.append(.require(.alive(.pods, Target(pod))))
+        end(replacements.flatMap { lineage.additions(to: $0) + [$0] })
+    }
+
+    /// With the condition, a pod serves until all nodes have taken it out of their Services.
+    private mutating func end(_ additions: [PodView]) {
+        let marks: [Change] = additions.filter(\.isReady).map { Self.set(Replacement.ready.condition, of: $0) }
+        changes += [marks, additions.map(Self.deletion)].filter { !$0.isEmpty }.map { .inParallel($0) }
+    }
+
+    private static func deletion(_ pod: PodView) -> Change { .delete(.pods, Target(pod), DeleteOptions(uid: pod.uid)) }
 
     /// Deletes the replicas that a kubelet has ended or refused for a shutdown. They hold nothing that tells of a fault.
     static func removals(among pods: [PodView]) -> [Change] {
         pods.filter {
             $0.isFinished && !$0.isBeingDeleted && [Replacement.shutdownReason, "NodeShutdown"].contains($0.reason)
         }
-        .map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }
+        .map(deletion)
     }
 
     /// Makes the pod's set start another replica beside it.
     static func ask(for pod: PodView, _ cause: ReplacementCause, now: Int64) -> [Change] {
-        var condition: JSON = Replacement.awaited.condition
-        (condition["reason"], condition["lastTransitionTime"]) = (
-            .string(cause.rawValue), .string(Timestamp.seconds(now))
-        )
         let event: [Change] = cause.explanation(node: pod.nodeName).map { [.event(pod, cause.rawValue, $0)] } ?? []
-        return [set(condition, of: pod)] + event
+        return [mark(pod, cause, now: now)] + event
+    }
+
+    private static func mark(_ pod: PodView, _ cause: ReplacementCause, now: Int64) -> Change {
+        var condition: JSON = Replacement.awaited.condition
+        condition["reason"] = .string(cause.rawValue)
+        condition["lastTransitionTime"] = .string(Timestamp.seconds(now))
+        return set(condition, of: pod)
     }
 
     static func withdrawal(for pod: PodView) -> Change {

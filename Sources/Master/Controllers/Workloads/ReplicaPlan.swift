@@ -32,7 +32,7 @@ package struct ReplicaPlan: Sendable {
     private let rules: ReplacementRules
 
     package init(_ kind: ReplicaKind, _ object: JSON, now: Int64, rules: ReplacementRules? = nil) {
-        self.rules = rules ?? ReplacementRules(of: object, now: now)
+        self.rules = rules ?? ReplacementRules(of: object)
         self.kind = kind
         self.object = object
         self.now = now
@@ -47,29 +47,46 @@ package struct ReplicaPlan: Sendable {
         var changes = ownership.changes(alive)
         let owned = alive.filter(ownership.ownsOrAdopts)
         let activePods = owned.filter { !$0.isBeingDeleted }
-        let replicas = LeavingReplicas(owned, wanted: wanted, now: now, rules: rules) {
-            $0.isAvailable(minReadySeconds, now: now)
-        }
-        // As in Kubernetes, a crowded node counts only for a set that has an owner, unless a replica has returned.
-        let related = object.controllerReference == nil && replicas.rejoining.isEmpty ? [] : activePods + siblings
-        changes += replicas.marks
-        if !object.isBeingDeleted { changes += scale(replicas, related: related) }
-        // A pod on a lost node must not keep a rollout from completing.
-        let counted = replicas.staying + replicas.leaving.filter(\.isReady)
+        let lineage = ReplicaLineage(activePods)
+        var replicas = LeavingReplicas(lineage, rules: rules, minReadySeconds: minReadySeconds, now: now)
+        let counted: [PodView] = lineage.originals.map(replicas.serving)
+        let settled: Int = counted.count { $0.isAvailable(minReadySeconds, now: now) || $0.isUnschedulable }
+        replicas.release(deleted: owned.filter(\.isBeingDeleted), isComplete: settled >= wanted)
+        changes += object.isBeingDeleted ? replicas.changes : scale(lineage.originals, &replicas, siblings: siblings)
         changes += status(counted, terminating: owned.count - activePods.count, failure: failure)
-        return changes + replicas.answers + LeavingReplicas.removals(among: pods.filter { $0.owner?.uid == object.uid })
+        if minReadySeconds > 0, let wait = nextAvailable(activePods) { changes.append(.requeue(milliseconds: wait)) }
+        return changes + LeavingReplicas.removals(among: pods.filter { $0.owner?.uid == object.uid })
     }
 
     private var wanted: Int64 { object.number("spec", "replicas", or: 1) }
     private var minReadySeconds: Int64 { object.number("spec", "minReadySeconds") }
 
-    private func scale(_ replicas: LeavingReplicas, related: [PodView]) -> [Change] {
-        let missing = wanted &- Int64(replicas.staying.count)
-        let surplus = missing < 0 ? DeletionOrder.sorted(replicas.staying, related: related, now: now) : []
-        let endings = replicas.endings(of: Array(surplus.prefix(min(Int(max(0, 0 &- missing)), Self.burstMax))))
-        guard missing > 0 else { return endings }
-        let pod = PodTemplate.pod(of: object, kind.kind)
-        return endings + [.inParallel(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
+    /// Matches the number of `originals` to `replicas` as Kubernetes does, and gives those that leave a replacement.
+    private func scale(_ originals: [PodView], _ replicas: inout LeavingReplicas, siblings: [PodView]) -> [Change] {
+        let missing = wanted &- Int64(originals.count)
+        let surplus = Int(clamping: max(0, 0 &- missing))
+        var ordered: [PodView] = originals
+        if surplus > 0 {
+            // As in Kubernetes, a crowded node counts only for a set that has an owner.
+            let related = object.controllerReference == nil ? [] : originals + ReplicaLineage.originals(among: siblings)
+            ordered = DeletionOrder.sorted(originals, related: related, now: now) { replicas.serving(for: $0).isReady }
+        }
+        replicas.scaleDown(Array(ordered.prefix(min(surplus, Self.burstMax))))
+        for pod in ordered.dropFirst(surplus) { replicas.keep(pod) }
+        guard missing > 0 || !replicas.missing.isEmpty else { return replicas.changes }
+        let replacements: [Change] = replicas.missing.prefix(Self.burstMax).map(creation)
+        let others = Array(repeating: creation(replacing: []), count: Int(min(max(0, missing), Int64(Self.burstMax))))
+        return replicas.changes + [replacements, others].filter { !$0.isEmpty }.map { .inParallel($0) }
+    }
+
+    private func creation(replacing originals: [PodView]) -> Change {
+        var pod: JSON = PodTemplate.pod(of: object, kind.kind)
+        // A template that was copied from a replacement has the annotation too.
+        if !originals.isEmpty || pod.annotations[Replacement.annotation] != nil {
+            let names: String = originals.map(\.name).joined(separator: ",")
+            pod["metadata", "annotations", Replacement.annotation] = originals.isEmpty ? nil : .string(names)
+        }
+        return .create(.pods, pod)
     }
 
     private func status(_ activePods: [PodView], terminating: Int, failure: String?) -> [Change] {
@@ -91,7 +108,6 @@ package struct ReplicaPlan: Sendable {
             new["status"] = status
             changes.append(.updateStatus(kind.resource, new))
         }
-        if minReadySeconds > 0, let wait = nextAvailable(activePods) { changes.append(.requeue(milliseconds: wait)) }
         return changes
     }
 
@@ -184,19 +200,19 @@ enum PodTemplate {
 /// The order in which pods are deleted in a scale-down.
 enum DeletionOrder {
     /// Sorts pods for deletion. `related` are the pods of all sets with the same owner; a pod that shares its node with
-    /// many of them is deleted earlier.
-    static func sorted(_ pods: [PodView], related: [PodView], now: Int64) -> [PodView] {
+    /// many of them is deleted earlier. `isServed` says whether the pod or its replacement is ready.
+    static func sorted(
+        _ pods: [PodView], related: [PodView], now: Int64, isServed: (PodView) -> Bool = \.isReady
+    ) -> [PodView] {
         let perNode = Dictionary(related.filter { $0.isActive }.map { ($0.nodeName, Int64(1)) }, uniquingKeysWith: +)
         // The criteria of Kubernetes, the most important first; a lower value is deleted earlier: unscheduled, pending,
         // unready, low deletion cost, crowded node, recently ready, often restarted, young.
-        // A pod that is back after the loss of its node may hold data there, so the outage does not make it recently ready.
         func rank(_ pod: PodView) -> [Int64] {
-            let readySince: Int64 = pod.replacementCause?.followsLoss == true ? pod.createdAt : pod.readySince
             let phase: Int64 = pod.phase == "Pending" ? 0 : pod.phase == "Unknown" ? 1 : 2
             return [
-                pod.nodeName.isEmpty ? 0 : 1, phase, pod.isReady ? 1 : 0, pod.deletionCost,
+                pod.nodeName.isEmpty ? 0 : 1, phase, pod.isReady ? 2 : isServed(pod) ? 1 : 0, pod.deletionCost,
                 -(perNode[pod.nodeName] ?? 0),
-                pod.isReady ? ageRank(now &- readySince) : 0, -pod.restarts, ageRank(now &- pod.createdAt)
+                pod.isReady ? ageRank(now &- pod.readySince) : 0, -pod.restarts, ageRank(now &- pod.createdAt)
             ]
         }
         return pods.map { (rank: rank($0), pod: $0) }

@@ -1,5 +1,5 @@
-// Spreads a Deployment whose replicas all share one node, if the scheduler would choose another. It only asks for the
-// replacement of one pod; the ReplicaSet starts it, and then ends its worst pod. A Deployment gets one attempt, and
+// Spreads a Deployment whose replicas all share one node, if the scheduler would choose another. It asks for the
+// replacement of one pod, and evicts that pod when the ReplicaSet has answered. A Deployment gets one attempt, and
 // another only after a node has changed, so a replacement that fails or lands on the same node causes no loop. If no
 // other node has room, the scheduler is asked again when a pod has left one.
 import API
@@ -22,7 +22,8 @@ struct SpreadLoop: ControllerArea {
             if new == nil { spreader.forget(key) } else { loop.enqueue(key) }
         }
         caches.pods.onChange { [loop] _, old, new in
-            guard let old, old.replacement != nil, new?.replacement == nil, let owner = old.owner,
+            guard let old, old.replacement != new?.replacement || (!old.isSafeToEvict && new?.isSafeToEvict == true),
+                let owner = old.owner,
                 let name = caches.replicaSets.get("\(old.namespace)/\(owner.name)")?.controllerReference?["name"]?
                     .string
             else { return }
@@ -92,17 +93,19 @@ private struct Spreader: Sendable {
     }
 
     func reconcile(_ key: String, _ leader: ActingLeader) async -> ReconcileResult {
-        guard let deployment = caches.deployments.get(key), let (set, pods) = restingReplicas(of: deployment),
-            let pod = pods.first, let choose = scheduler.withLock({ $0 })
+        guard let deployment = caches.deployments.get(key) else { return ReconcileResult() }
+        if let pod = movingReplica(of: deployment) { return await finishMove(of: pod, key, leader) }
+        guard let (set, pods) = restingReplicas(of: deployment), let pod = pods.first(where: Self.mayEnd),
+            let choose = scheduler.withLock({ $0 })
         else { return ReconcileResult() }
         guard pods.allSatisfy({ $0.nodeName == pod.nodeName }) else {
             forget(key)
             return ReconcileResult()
         }
-        let rules = caches.replacementRules(of: set, options.settings.earlyReplacement, now: leader.now())
-        guard memory.withLock({ $0.tried[key] }) != set.uid, rules.mayOverlap(pod),
-            set["spec", "template", "spec", "nodeName"] == nil, budgetsAllow(pod, of: key)
-        else { return ReconcileResult() }
+        let rules = caches.replacementRules(of: set, options.settings.earlyReplacement)
+        guard memory.withLock({ $0.tried[key] }) != set.uid, rules.mayOverlap(pod), budgetsAllow(pod, of: key) else {
+            return ReconcileResult()
+        }
         let calmAt: Int64 = memory.withLock { $0.calmAt }
         let isMoving: Bool = caches.pods.all(.leaving).contains { $0.replacementCause == .spread }
         guard MonotonicClock.milliseconds >= calmAt, !isMoving, !options.isTurnHeld() else {
@@ -115,17 +118,51 @@ private struct Spreader: Sendable {
             let read: Change = .require(.alive(.pods, Target(pod)))
             return ReconcileResult(failures: [ReconcileResult.Failure(change: read, error: error)])
         }
-        let mayMove: Bool = !Self.keepsDataOnNode(whole)
-        let moves: Bool = mayMove && choose(whole).map { $0 != pod.nodeName } == true
+        let moves: Bool = choose(whole).map { $0 != pod.nodeName } == true
         let result = await leader.perform(moves ? LeavingReplicas.ask(for: pod, .spread, now: leader.now()) : [])
         memory.withLock { memory in
             // A node that has changed meanwhile may alter the choice.
             if result.failures.isEmpty, moves || memory.calmAt == calmAt { memory.tried[key] = set.uid }
-            if mayMove, !moves { memory.unplaced.insert(key) } else { memory.unplaced.remove(key) }
+            if !moves { memory.unplaced.insert(key) } else { memory.unplaced.remove(key) }
             if moves { memory.calmAt = max(memory.calmAt, MonotonicClock.milliseconds + Self.pauseMilliseconds) }
         }
         let isOpen: Bool = memory.withLock { $0.tried[key] } == nil
         return isOpen ? result.merged(with: ReconcileResult(requeueAfter: Self.pauseMilliseconds)) : result
+    }
+
+    private func movingReplica(of deployment: JSON) -> PodView? {
+        let moving: [PodView] = caches.pods.all(.leaving).filter { $0.replacementCause == .spread }
+        guard !moving.isEmpty else { return nil }
+        let sets: [String] = caches.replicaSets.values("owner:\(deployment.uid)").map(\.uid)
+        return moving.first { sets.contains($0.owner?.uid ?? "") }
+    }
+
+    /// Evicts the pod when its replacement is ready. Without the pod's condition, the set ends the replacement instead.
+    private func finishMove(of pod: PodView, _ key: String, _ leader: ActingLeader) async -> ReconcileResult {
+        guard pod.replacement == .ready, let owner = pod.owner else { return ReconcileResult() }
+        guard Self.mayEnd(pod), budgetsAllow(pod, of: key) else {
+            memory.withLock { $0.tried[key] = nil }
+            return await leader.perform([LeavingReplicas.withdrawal(for: pod)])
+        }
+        let lineage = ReplicaLineage(caches.pods.values("owner:\(owner.uid)").filter(\.isActive))
+        let later = ReconcileResult(requeueAfter: Self.pauseMilliseconds)
+        guard lineage.replacements(of: pod).contains(where: \.isReady) else { return later }
+        var eviction: JSON = ["apiVersion": "policy/v1", "kind": "Eviction", "metadata": ["name": .string(pod.name)]]
+        eviction["deleteOptions", "preconditions"] = [
+            "uid": .string(pod.uid), "resourceVersion": .string(pod.resourceVersion)
+        ]
+        do {
+            _ = try await leader.client.create(
+                .pods, namespace: pod.namespace, name: pod.name, subresource: "eviction", eviction)
+            return ReconcileResult(written: [.gone(.pods, Target(pod))])
+        } catch {
+            if error.isNotFound || error.isConflict { return later }
+            // 429 and 5xx ask for another try, which ends when the condition lapses.
+            let isFinal: Bool = error.code != 429 && error.code < 500
+            let event: Change = .event(pod, warning: true, "SpreadingRefused", "The eviction failed: \(error.message)")
+            return later.merged(
+                with: await leader.perform([event] + (isFinal ? [LeavingReplicas.withdrawal(for: pod)] : [])))
+        }
     }
 
     /// The Deployment's only set with pods, and these; nil unless it has several and all are available and stay.
@@ -153,9 +190,5 @@ private struct Spreader: Sendable {
         }
     }
 
-    private static func keepsDataOnNode(_ pod: JSON) -> Bool {
-        (pod["spec", "volumes"]?.elements ?? []).contains { volume in
-            ["emptyDir", "hostPath", "ephemeral"].contains { volume[$0] != nil }
-        }
-    }
+    private static func mayEnd(_ pod: PodView) -> Bool { pod.isSafeToEvict && !pod.volumes.hasFilesOnNode }
 }

@@ -79,15 +79,13 @@ struct WorkloadLoops: ControllerArea {
         let caches = setup.caches
         // Whoever switches evictions off wants no replacements on a node's loss either.
         let evicts = !setup.options.settings.choice.disabledLoops.contains("taint-eviction-controller")
-        let settings =
-            evicts ? setup.options.settings.earlyReplacement : EarlyReplacement(ifNotReady: false, ifUnreachable: false)
+        let settings = evicts ? setup.options.settings.earlyReplacement : EarlyReplacement(isOn: false)
         return Loop(name, setup, seed: { cache.keys }) { key, leader in
             guard let object = cache.get(key) else { return ReconcileResult() }
             let pods = caches.pods.ownedOrAdoptable(by: object, kind.selector(of: object))
             let siblings = siblings(of: object, cache).flatMap { caches.pods.values("owner:\($0.uid)") }
-            let now = leader.now()
             let plan = ReplicaPlan(
-                kind, object, now: now, rules: caches.replacementRules(of: object, settings, now: now))
+                kind, object, now: leader.now(), rules: caches.replacementRules(of: object, settings))
             let result = await leader.perform(plan.changes(pods, siblings: siblings))
             recordPodEvents(result, object, leader)
             guard let failure = result.failures.first(where: \.isAboutPods) else { return result }

@@ -41,6 +41,8 @@ package final class SchedulingPod: Sendable {
     package let constraints: Constraints?
     /// The UID of the pod's controlling owner; "" if it has none.
     package let controllerUID: String
+    /// The names of the pods that this one replaces.
+    let originals: [String]
     /// Whether the selector of the pod's controller narrows the default spreading.
     let isSpreadByController: Bool
     /// The features that the pod's node must declare.
@@ -87,6 +89,7 @@ package final class SchedulingPod: Sendable {
         let constrained: JSON = (nodeName.isEmpty ? scheduler : nil).map { $0.specWithDefaults(of: json) } ?? spec
         constraints = Constraints(constrained, namespace: json.namespace, labels: json.labels)
         controllerUID = json.controllerReference?["uid"]?.string ?? ""
+        originals = Replacement.originals(of: json)
         isSpreadByController = SchedulerProfile.spreadingOwners.contains(json.controllerReference?.kind ?? "")
         neededFeatures = DeclaredFeature.needed(toRun: spec)
         images = ["initContainers", "containers"].flatMap { spec[$0]?.elements ?? [] }

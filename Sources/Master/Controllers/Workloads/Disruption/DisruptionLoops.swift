@@ -43,7 +43,8 @@ struct DisruptionLoops: ControllerArea {
     private static func isIrrelevantUpdate(_ old: PodView?, _ new: PodView?) -> Bool {
         guard let old, let new else { return false }
         return old.uid == new.uid && old.labels == new.labels && old.isReady == new.isReady
-            && old.isBeingDeleted == new.isBeingDeleted && old.owner == new.owner
+            && old.isBeingDeleted == new.isBeingDeleted && old.isFinished == new.isFinished && old.owner == new.owner
+            && old.originals == new.originals
     }
 }
 

@@ -31,9 +31,10 @@ package struct DisruptionPlan: Sendable {
     let now: Int64
     private var events: [Change] = []
 
-    /// `pods` are the pods that the budget selects.
+    /// `pods` are the pods that the budget selects. A replacement counts only when its original has ended, so it allows
+    /// no eviction that Kubernetes would refuse.
     package static func changes(_ budget: JSON, pods: [PodView], now: Int64, scale: Scale) -> [Change] {
-        var plan = DisruptionPlan(budget: budget, pods: pods, now: now)
+        var plan = DisruptionPlan(budget: budget, pods: ReplicaLineage.originals(among: pods), now: now)
         return plan.run(scale)
     }
 
