@@ -75,7 +75,7 @@ final class KubeletProcess: @unchecked Sendable {
                 silences[peer.name] =
                     peer.answersPings && worker.answersPings ? 0 : silences[peer.name].map { $0 + 1000 }
             }
-            let reported: [String: Int64] = silences.filter { (1000...30_000).contains($0.value) }
+            let reported: [String: Int64] = silences.filter { (1000...120_000).contains($0.value) }
             guard !reported.isEmpty, isAlive, worker.cuts == 0 else { continue }
             world.masters.first { $0.store === world.log.leader }?.hear(reported, from: worker.name)
         }
@@ -225,6 +225,8 @@ final class KubeletProcess: @unchecked Sendable {
             guard let handle = bound["spec", "volumeName"]?.string, isAlive else {
                 return .prepareFailed(message: "the claim is not bound")
             }
+            // A volume without a class is local or on a file server, and needs no attachment.
+            if bound["spec", "storageClassName"] == "" { return .prepared }
             let volume = AttachedVolume.name(driver: App.driver, handle: handle)
             runtime.mounts[pod.uid] = [volume]
             var node = try await reportVolumes()
