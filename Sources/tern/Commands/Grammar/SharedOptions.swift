@@ -20,7 +20,6 @@ struct ConsentOptions: ParsableArguments {
     @Flag(name: .shortAndLong, help: "Do not ask for a confirmation.") var yes: Bool = false
 
     var value: Consent { dryRun ? .dryRun : yes ? .given : .asked }
-    var strictValue: Consent { value }
 }
 
 /// The directories of this machine's services.
