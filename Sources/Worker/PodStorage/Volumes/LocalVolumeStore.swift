@@ -147,13 +147,15 @@ package final class LocalVolumeStore: Sendable {
         }
     }
 
-    /// The smaller one of the free shares of bytes and of inodes. A file system that does not tell counts as free.
+    /// The smaller one of the free shares of bytes and of inodes. As for `df`, reserved blocks are neither used nor
+    /// free. A file system that does not tell counts as free.
     private var freeShare: Double {
         guard let stats = FileSystemStats.read(folder.path) else { return 1 }
-        let parts: [(free: Int64, all: Int64)] = [
-            (stats.disk.freeBytes, stats.disk.totalBytes), (stats.freeInodes, stats.inodes)
+        let parts: [(free: Double, all: Double)] = [
+            (Double(stats.disk.freeBytes), Double(stats.disk.freeBytes) + Double(stats.usedBytes)),
+            (Double(stats.freeInodes), Double(stats.inodes))
         ]
-        return parts.filter { $0.all > 0 }.map { Double($0.free) / Double($0.all) }.min() ?? 1
+        return parts.filter { $0.all > 0 }.map { $0.free / $0.all }.min() ?? 1
     }
 
     /// Measures again after each volume. Returns whether it has erased any.
