@@ -30,7 +30,7 @@ struct OverSizeClaimTests {
         let finding = try #require(observer.verdict.findings.first)
         #expect(finding.name == "volume-over-size" && finding.subject == "shop/uploads")
         #expect(finding.evidence == "it holds more than 1Gi, far above its size of 10Mi")
-        #expect(finding.remedy.contains("kubectl -n shop patch pvc uploads") && finding.remedy.contains("\"2Gi\""))
+        #expect(finding.remedy.contains("kubectl -n shop patch pvc uploads") && finding.remedy.contains("\"4Gi\""))
         ledger.observe(observer.verdict, for: .cluster, now: Scene.start)
         #expect(ledger.newsCount == 0)
         scene.overfill(.fillsDisk)

@@ -26,7 +26,7 @@ package struct OverSizeClaim: Hashable, Sendable {
     package init(namespace: String, name: String, volume: String, sizeBytes: Int64, used: Int64, threat: Threat) {
         (self.namespace, self.name, self.volume) = (namespace, name, volume)
         (self.sizeBytes, self.threat) = (sizeBytes, threat)
-        usedMin = 1 << min(61, 63 - (max(2, used) - 1).leadingZeroBitCount)
+        usedMin = 1 << min(60, 63 - (max(2, used) - 1).leadingZeroBitCount)
     }
 
     /// nil unless the names are safe in a command.
@@ -75,7 +75,7 @@ package struct OverSizeClaim: Hashable, Sendable {
             "delete files in it, from its pod or on \(node) in \(LocalStorage.directory)/\(volume)"
         let expansion: String =
             "kubectl -n \(namespace) patch pvc \(name) -p "
-            + "'{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"\(amount(2 * usedMin))\"}}}}'"
+            + "'{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"\(amount(4 * usedMin))\"}}}}'"
         let (evidence, remedy): (String, String) =
             switch threat {
             case .harmless: ("it holds \(held)", "\(deletion); or expand it: \(expansion)")
