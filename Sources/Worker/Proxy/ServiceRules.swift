@@ -257,8 +257,8 @@ package struct ServiceRules: Hashable, Sendable {
     /// that the client used before. `name` identifies the Service port.
     ///
     /// The clients of an `avoided` endpoint stay in its set, and are meanwhile the guests of another endpoint. So they
-    /// return to their endpoint with its machine, and stay with the other one if theirs is removed. With nil, no endpoint
-    /// was ever avoided, and the sets for guests are not needed.
+    /// return to their endpoint with its machine, and stay with the other one if theirs is removed. With nil, no
+    /// endpoint was ever avoided, and the sets for guests are not needed.
     private mutating func addChain(
         _ chain: String, _ name: String, _ endpoints: [ProxyEndpoint], avoided: [ServiceTarget]?,
         _ service: ProxyService, _ transport: TransportProtocol

@@ -103,7 +103,7 @@ package struct ServiceState: Sendable {
 
     package func service(_ key: String) -> ProxyService? { services[key] }
 
-    /// The endpoints of a Service port for new connections: those on avoided nodes are left out while better ones exist.
+    /// The endpoints of a Service port for new connections: those on avoided nodes are left out if better ones exist.
     package func endpoints(_ service: String, _ port: PortKey) -> [ProxyEndpoint] {
         Self.distinct(suspicion.preferred(among: listedEndpoints(service, port)))
     }

@@ -1,4 +1,4 @@
-// Finds the conntrack entries that lead to the wrong endpoint. An answered UDP flow is stale when its endpoint no longer
+// Finds conntrack entries that lead to the wrong endpoint. An answered UDP flow is stale when its endpoint no longer
 // serves, by kube-proxy's rule. An unanswered entry of any protocol is stale when new connections no longer go there,
 // because it would capture the next connection from the same source port. An answered TCP or SCTP connection is never
 // stale, and a change of traffic policy leaves all flows alone. No I/O.

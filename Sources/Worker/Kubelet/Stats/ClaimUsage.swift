@@ -32,7 +32,7 @@ package struct VolumeSample: Sendable, Equatable {
 }
 
 package struct ClaimUsage: Sendable, Equatable {
-    /// A claim is a threat while less than this share of its disk is free: twice that at which workers evict by default.
+    /// A claim is a threat while less than this share of its disk is free: twice the default eviction threshold.
     private static let shortShares: [DiskResource: Double] = [.bytes: 0.3, .inodes: 0.1]
     /// A threat ends only when the free share is so many times as large, so that the verdict does not flap.
     private static let recoveryFactor: Double = 1.1
@@ -66,7 +66,7 @@ package struct ClaimUsage: Sendable, Equatable {
     /// Whether the excess is a hundredth of the file system or more. A smaller one is not the cause of a full disk.
     func isBurden(_ resource: DiskResource) -> Bool { excess(resource) > sample.fileSystem.total(resource) / 100 }
 
-    /// The entry for the Node; nil if there is nothing to say. Many small files are usual, so they count only as a threat.
+    /// The entry for the Node; nil within the size. Many small files are usual, so they count only as a threat.
     package func finding(wasThreat: Bool) -> OverSizeClaim? {
         let short = DiskResource.allCases.first { resource in
             let share = Self.shortShares[resource, default: 0] * (wasThreat ? Self.recoveryFactor : 1)

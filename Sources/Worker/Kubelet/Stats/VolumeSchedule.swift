@@ -1,4 +1,4 @@
-// Decides when each volume's directory is measured, and keeps the results. A measurement reads every inode, so the pause
+// Decides when each volume's directory is measured, and keeps the results. A walk reads every inode, so the pause
 // between two grows with the time that all of them take. Large volumes have a lane of their own, and so never delay
 // small ones. No I/O.
 import Pods
