@@ -54,16 +54,6 @@ package struct SchedulingNode: Sendable, Hashable {
         }
     }
 
-    /// Whether a taint keeps the pod away. A pod that has only admitted claims could run nowhere else, and is not to
-    /// blame for the full disk.
-    package func repels(_ pod: SchedulingPod) -> Bool {
-        taints.contains { taint in
-            guard taint.effect != "PreferNoSchedule", !pod.tolerates(taint) else { return false }
-            return taint.key != "node.kubernetes.io/disk-pressure" || taint.effect != "NoSchedule" || pod.claims.isEmpty
-                || !pod.claims.allSatisfy { admittedClaims.contains($0.key) }
-        }
-    }
-
     /// Whether the node is known not to have the image with this qualified name.
     package func lacks(_ image: String) -> Bool { listsAllImages && images[image] == nil }
 }
