@@ -81,7 +81,8 @@ def look(began: float, ended: float, pods: list[Object], nodes: list[Object]) ->
         metadata = item["metadata"]
         is_ending = "deletionTimestamp" in metadata or item["status"].get("phase") in ("Failed", "Succeeded")
         group, node = Group(metadata["labels"]["app"]), item["spec"].get("nodeName", "")
-        return Pod(metadata["uid"], metadata["name"], group, node, is_ready(item), is_ending)
+        reason = item["status"].get("reason", "")
+        return Pod(metadata["uid"], metadata["name"], group, node, is_ready(item), is_ending, reason)
 
     def transition(node: Object) -> float:
         text = readiness(node).get("lastTransitionTime")

@@ -39,6 +39,7 @@ class Pod:
     node: str
     is_ready: bool = True
     is_ending: bool = False  # It is being deleted, or has finished.
+    reason: str = ""  # of its status, such as Evicted
 
     def __str__(self) -> str:
         return f"{self.name} on {self.node or 'no node'}"

@@ -220,7 +220,8 @@ class Checker:
         elif self._is_given_up(pod):
             self.counts["pods given up"] += 1
         elif not drains:
-            self._break_original(look.ended, f"{pod} has gone, and {self._state_of(pod.node, look)}")
+            reason = "".join(f" ({each.reason})" for each in look.pods if each.uid == pod.uid and each.reason)
+            self._break_original(look.ended, f"{pod} has gone{reason}, and {self._state_of(pod.node, look)}")
         elif pod.group.stays_on_its_node:
             self._break_original(look.ended, f"a drain has ended {pod}, which no other node can have")
         elif pod.group.has_budget and self._unavailable(pod.group, look) > drains[-1].unavailable_max:

@@ -136,8 +136,8 @@ class OriginalTests(Case):
         self.assert_breaks(Clause.ORIGINALS, "at most 32 s", outage, look(50, ADDED_CACHE, without=(CACHE,)))
 
     def test_a_pod_that_has_finished_or_is_being_deleted_has_gone(self) -> None:
-        ending = look(20, replace(BARE, is_ending=True), without=(BARE,))
-        self.assert_breaks(Clause.ORIGINALS, "not seen NotReady", ending)
+        ending = look(20, replace(BARE, is_ending=True, reason="Evicted"), without=(BARE,))
+        self.assert_breaks(Clause.ORIGINALS, "(Evicted), and its node was not seen NotReady", ending)
 
     def test_the_toleration_lasts_300_s_from_not_ready(self) -> None:
         self.assert_holds(look(20, w1=18), look(318, without=(CACHE,), w1=18))

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -23,7 +24,8 @@ from standing.invariant import Clause
 
 Value = TypeVar("Value")
 SHARED_ADDRESS: str = "10.99.0.250"
-FENCING: str = "--fencing-watchdog none"
+# The machines have no watchdog. They share the host's disk, and must not evict pods because others have filled that.
+WORKER_FLAGS: str = "--fencing-watchdog none --eviction-hard memory.available<100Mi,nodefs.available<1%"
 
 
 class Law(StrEnum):
@@ -199,9 +201,9 @@ class Cluster:
     def enrol(self, name: str, join: str) -> None:
         """Runs a join command on a machine that has no role yet."""
         if "--identity-key" not in join:
-            join += f" -- {FENCING}"
+            join += f" -- {shlex.join(WORKER_FLAGS.split())}"
         elif name in WORKERS:
-            join = f"{join.removesuffix(' --worker')} --worker --worker-options '{FENCING}'"
+            join = f"{join.removesuffix(' --worker')} --worker --worker-options '{WORKER_FLAGS}'"
         # On a master without a worker, a command with --worker is no mistake: it adds one.
         is_wrong = "--identity-key" in join and (self.desk in WORKERS or name not in WORKERS)
         self.fumble(self[name], join, 10, self[self.desk] if is_wrong else None)
