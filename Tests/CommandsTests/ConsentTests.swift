@@ -1,4 +1,5 @@
-// Holds every command that destroys something, and every shipped unit, to the rule that a missing terminal is no consent.
+// Holds every command that destroys something, and every shipped unit, to the rule that a missing terminal is no
+// consent.
 import API
 import ArgumentParser
 import Foundation
@@ -24,7 +25,8 @@ import Testing
         let leaves = Leaf.all.filter { $0.type is any DestroyingCommand.Type }
         #expect(leaves.count > 15)
         for leaf in leaves {
-            for (flags, expected) in [([], Consent.asked), (["--yes"], .given), (["--yes", "--dry-run"], .dryRun)] {
+            let cases: [([String], Consent)] = [([], .asked), (["--yes"], .given), (["--yes", "--dry-run"], .dryRun)]
+            for (flags, expected) in cases {
                 let parsed = Self.arguments(of: leaf).compactMap { words -> (any DestroyingCommand)? in
                     do { return try leaf.type.parse(words + flags) as? any DestroyingCommand } catch { return nil }
                 }

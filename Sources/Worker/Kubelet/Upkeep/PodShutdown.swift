@@ -13,7 +13,8 @@ package struct PodShutdown: Sendable {
     private static let checkInterval: Duration = .milliseconds(100)
     /// The API gets this long to tell whether a pod's claims tie it to the node.
     private static let questionTime: Nanoseconds = .seconds(2)
-    /// On an order, the pods of a stage get this long to leave their Services, and `releaseTime` after their grace period.
+    /// On an order, the pods of a stage get this long to leave their Services, and `releaseTime` after their grace
+    /// period.
     private static let leavingTime: Nanoseconds = .seconds(10)
     private static let releaseTime: Nanoseconds = .seconds(30)
 

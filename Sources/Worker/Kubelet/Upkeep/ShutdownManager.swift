@@ -1,6 +1,6 @@
-// Graceful node shutdown: delays the machine's shutdown until `PodShutdown` has stopped the node's pods. It uses as much
-// time as systemd-logind allows, and reports if that is less than the plan's. Without logind the worker still runs, and
-// pods stop with the machine.
+// Graceful node shutdown: delays the machine's shutdown until `PodShutdown` has stopped the node's pods. It uses as
+// much time as systemd-logind allows, and reports if that is less than the plan's. Without logind the worker still
+// runs, and pods stop with the machine.
 import API
 import Health
 import Logging

@@ -1,5 +1,6 @@
-// `tern reboot`: drains one machine after the other, stops the pods that stay, reboots and uncordons it, in the cluster's
-// turn. The command's own machine is last, and `tern-reboot-finish.service` ends the turn when that machine is back.
+// `tern reboot`: drains one machine after the other, stops the pods that stay, reboots and uncordons it, in the
+// cluster's turn. The command's own machine is last, and `tern-reboot-finish.service` ends the turn when that machine
+// is back.
 import API
 import APIClient
 import Health

@@ -25,8 +25,8 @@ struct PodPause: Sendable {
         }
     }
 
-    /// Returns what has not stopped after `seconds`; nothing if all has. A worker of the release before stages answers at
-    /// once, and stops its pods at the shutdown.
+    /// Returns what has not stopped after `seconds`; nothing if all has. A worker of the release before stages answers
+    /// at once, and stops its pods at the shutdown.
     mutating func stopPods(seconds: Int) async throws -> [String] {
         let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
         var (obstacles, hasMoreStages): ([String], Bool) = ([], true)

@@ -50,8 +50,8 @@ package struct OrderService: Sendable {
         return [:]
     }
 
-    /// The answer has `pods` while the stage is not stopped. The last stage waits for the shutdown, because the order to
-    /// reboot may need the network and the API that its pods provide.
+    /// The answer has `pods` while the stage is not stopped. The last stage waits for the shutdown, because the order
+    /// to reboot may need the network and the API that its pods provide.
     private func keepPods(_ details: JSON) throws -> JSON {
         guard let pauseOrders else { throw Status.badRequest("a master has no pods") }
         if details["callsOff"] == true {

@@ -1,5 +1,5 @@
-// An order to reboot this machine or to switch it off, as a unit of its own carries it out. The order lasts until systemd
-// takes it or its time is up, and its state lies in a file, from which the machine's services tell the command.
+// An order to reboot this machine or to switch it off, as a unit of its own carries it out. The order lasts until
+// systemd takes it or its time is up, and its state lies in a file, from which the machine's services tell the command.
 import API
 import Glibc
 import NodeHost
