@@ -27,7 +27,7 @@ package enum Replacement: String, Sendable {
 
     package var condition: JSON { ["type": .string(Self.conditionType), "status": .string(rawValue)] }
 
-    /// The annotation of a replacement. It names the pod for which it was started, and then the one which that replaces.
+    /// On a replacement, it names the pod for which it was started, and then the original of that pod.
     package static let annotation: String = "tern.local/replaces"
     /// A replacement may get a replacement too, but that one gets none.
     package static let depthMax: Int = 2
