@@ -22,7 +22,7 @@ private struct Dice: RandomNumberGenerator {
 }
 
 /// A machine that applies commands, and a disk that follows it.
-private struct Follower {
+struct Follower {
     let path: String
     var machine = StateMachine()
     private var disk: ReplicaDisk?
@@ -47,6 +47,8 @@ private struct Follower {
         changes.configuration = Configuration(voters: [PeerID(1)])
         try disk?.state.write(changes)
     }
+
+    var store: StateStore? { disk?.state }
 
     mutating func close() { disk = nil }
 
@@ -158,9 +160,10 @@ extension RevisionEvents {
         let path = temporaryDirectory()
         defer { removeAll(path) }
         var follower = try Follower(path)
-        let step = Int64(StateStore.historyRowsPerStep)
+        // A small write deletes up to 512 KiB, and a row has two values.
+        let (step, value) = (Int64(256), [UInt8](repeating: 1, count: 1024))
         for i in 0..<3 * step {
-            follower.apply(.txn(Txn(success: [.put(Key("k\(i % 10)"), [1])])))
+            follower.apply(.txn(Txn(success: [.put(Key("k\(i % 10)"), value)])))
             if i % 500 == 0 { try follower.write() }
         }
         try follower.write()

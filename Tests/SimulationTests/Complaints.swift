@@ -54,6 +54,8 @@ func complaints(of bug: PlantedBug) -> [String] {
     case .comparesOnlyTerms: ["has a blend", "is on no disk"]
     case .stopsAtDispute: ["no quorum serves"]
     case .forgetsLineage: ["is on no disk"]
+    case .compactsOnlyByAge: ["the files of host"]
+    case .freesInOneStep: ["writes do not resume after the deletions"]
     case .ignoresLateness: ["though no member failed"]
     case .sendsWitnessAll, .sendsWitnessUnsaved: ["which no member with data has on disk"]
     }

@@ -109,6 +109,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case stopsAtDispute
     /// A start forgets the leaderships of the compacted log.
     case forgetsLineage
+    /// History is limited only by its age. (This was a real bug.)
+    case compactsOnlyByAge
+    /// Space is freed in one transaction, and without a reserve. (This was a real bug.)
+    case freesInOneStep
 
     /// Whether only a `Rollback` can show it.
     var needsRollback: Bool { [.comparesOnlyTerms, .stopsAtDispute, .forgetsLineage].contains(self) }

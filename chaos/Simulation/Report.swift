@@ -17,6 +17,7 @@ package struct Report: Sendable, CustomStringConvertible {
             statesReadLate, leadersWithoutState, oldCopies, noticedCopies, firstStarts, emptiedDisks, refusedStarts,
             replacedMembers, emptiedWitnesses, unmountedDisks, unmountedMajorities, unmountedJoiners
         case quorumsRolledBack, minoritiesRolledBack, termsUsedTwice, forkedMembers, leadersWithoutQuorum
+        case finiteDisks, crashesOnFiniteDisks
         case lowDisks, growthRefused, damagedTogether, damagedLeaders, witnessesAdded, membersChanged
         case diskStalls, slowDisks, slowClusters, fullDisks, fullDiskWrites, failedWrites, failedSyncs
         case partitions, bridges, rings, oneWayPartitions, isolations, flaps, clogs, ambushes, betrayals, pauses

@@ -23,6 +23,11 @@ package enum Simulation {
             Rollback.run(planted: planted, report: &report)
             return report
         }
+        if weather == .full {
+            var report = Report(seed: seed)
+            FullDisks.run(planted: planted, weather: weather, report: &report)
+            return report
+        }
         var world = World(seed: seed, planted: planted, weather: weather, keepsTrace: trace)
         world.begin()
         world.runFaults(steps: steps)
@@ -32,6 +37,9 @@ package enum Simulation {
         world.runLoss()
         var report = world.finish()
         if report.violation == nil, planted == nil, weather == .mixed { Rollback.run(planted: nil, report: &report) }
+        if report.violation == nil, planted == nil, weather == .mixed, steps >= stepsDefault, seed % 8 == 0 {
+            FullDisks.run(planted: nil, weather: weather, report: &report)
+        }
         return report
     }
 

@@ -97,6 +97,9 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
+    /// Whether history is compacted earlier than `compaction` says when it outgrows `budget` or the disk.
+    package var compactsEarly: Bool = false
+    package var stepBytes: Int = SpaceBudget.stepBytesDefault
     /// The idle time after which a session ends. A session deduplicates the resent proposals of one process.
     package var sessionIdleMilliseconds: Int64 = 3_600_000
     /// The idle time after which a session ends while the session table is full. Must exceed
@@ -201,6 +204,7 @@ package struct ReplicaCore: Sendable {
     /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var reportedMembers: (index: LogIndex, members: [Member])?
     var diskShortage = DiskShortage()
+    var diskRoom: DiskRoom = DiskRoom()
     /// The reports on which members have a wrong state.
     var troubleReports = TroubleReports()
     package internal(set) var changes = ChangeCounts()
@@ -379,6 +383,7 @@ package struct ReplicaCore: Sendable {
         requestComparisonIfNeeded()
         reportVersion()
         reportDiskSpace()
+        compactEarly()
         reportTroubles()
     }
 
@@ -417,7 +422,7 @@ package struct ReplicaCore: Sendable {
         guard accepts(message, from: peer) else { return }
         switch message {
         case .raft(let message):
-            guard message.from == peer else { return }
+            guard message.from == peer, !lacksLogSpace(for: message) else { return }
             // This message is valid only inside the last chunk of a snapshot.
             if case .installSnapshot = message.body { return }
             raft.step(message)

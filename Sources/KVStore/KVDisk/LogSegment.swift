@@ -60,6 +60,8 @@ final class LogSegment: LogMediumSegment, Sendable {
 
 /// The directory of segment files, and the file `raft.mark` beside it.
 final class LogFolder: LogMedium {
+    /// On a full disk, one spare takes the writes that were under way, and the other the deletions.
+    private static let sparesMin: Int = 2
     static let sparesMax = 4
     private let path: String
     private let mark: LogMarkFile
@@ -149,7 +151,7 @@ final class LogFolder: LogMedium {
         return try openSegment(number)
     }
 
-    var hasSpare: Bool { !spares.isEmpty }
+    var hasSpare: Bool { spares.count >= Self.sparesMin }
 
     /// Creates a spare file that is filled with zeros.
     func prepareSpare() throws(DiskError) {

@@ -20,8 +20,15 @@ package final class LogWriter: Sendable {
         var steps: [Step] = []
         /// Whether `drain` is queued or running on the thread.
         var isScheduled = false
+        /// The steps of the kind `other` that have not run yet.
+        var otherCount: Int = 0
+        /// The index up to which the log is to be compacted.
+        var compaction: LogIndex?
+        /// Another member leads, and so has the history too.
+        var followsLeader: Bool = false
     }
     private let log: LogStore
+    private let compactsEarly: Bool
     private let state: Mutex<StateStore?>
     private let thread = WorkerThread("log", niceness: WorkerThread.urgentNiceness)
     /// The metric for the durations of saves.
@@ -35,11 +42,11 @@ package final class LogWriter: Sendable {
     /// `state` is nil while the database is being read; `use` provides it later. After each batch, `saved` gets the ID
     /// of its last save, the number of saves and the seconds they took. Both callbacks run on the log's thread.
     package init(
-        log: LogStore, state: StateStore?, syncs: DurationHistogram,
+        log: LogStore, state: StateStore?, syncs: DurationHistogram, compactsEarly: Bool = false,
         saved: @escaping @Sendable (SaveID, Int, Double) -> Void,
         failed: @escaping @Sendable (DiskError) -> Void
     ) {
-        self.log = log
+        (self.log, self.compactsEarly) = (log, compactsEarly)
         self.state = Mutex(state)
         self.syncs = syncs
         self.saved = saved
@@ -56,12 +63,21 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
+    func note(followsLeader: Bool) { queue.withLock { $0.followsLeader = followsLeader } }
+
     /// Marks the current state as corrupt, in order with the queued saves. The mark covers the states of all earlier
     /// saves; a snapshot in a later save replaces the corrupt state.
     package func distrustState() { add(.distrust) }
 
     /// Runs `work` on the log's thread, before all saves, marks and compactions that are submitted later.
-    func run(_ work: @escaping @Sendable () -> Void) { add(.other(work)) }
+    func run(_ work: @escaping @Sendable () -> Void) {
+        queue.withLock { $0.otherCount += 1 }
+        add(
+            .other { [self] in
+                work()
+                queue.withLock { $0.otherCount -= 1 }
+            })
+    }
 
     private func add(_ step: Step) {
         let needsScheduling = queue.withLock { queue in
@@ -82,12 +98,21 @@ package final class LogWriter: Sendable {
 
     /// Drops the log entries up to `index`. On a full disk this is skipped, and a later compaction drops them.
     func compact(to index: LogIndex) {
+        queue.withLock { $0.compaction = index }
         thread.submit { [self] in
             guard !isAbandoned.load(ordering: .relaxed) else { return }
             reportingFailure { () throws(DiskError) in
                 try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
             }
         }
+    }
+
+    /// Frees space for waiting saves. The history goes if this member need not keep it, or the leader has it. The
+    /// latest compaction runs ahead of the saves, which is safe because it drops only saved entries.
+    private func makeRoom() throws(DiskError) {
+        if compactsEarly || queue.withLock({ $0.followsLeader }) { try state.withLock { $0 }?.giveUpHistory() }
+        guard let index = queue.withLock({ $0.otherCount == 0 ? $0.compaction : nil }) else { return }
+        try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
     }
 
     /// Stops the thread and returns whether it has ended. With `isAbandoned`, queued saves are dropped, as in a crash.
@@ -153,14 +178,15 @@ package final class LogWriter: Sendable {
     /// Writes the saves to the log, and retries while the disk is full. Retrying is safe, because a failed write is
     /// rolled back.
     private func saveRetrying(_ saves: [Save]) throws(DiskError) {
-        guard !saves.isEmpty else { return }
-        while true {
+        var saves: [Save] = saves
+        while !saves.isEmpty {
             do throws(DiskError) {
                 let startTime = Clock.seconds()
-                try log.save(saves)
-                return syncs.observe(Clock.seconds() - startTime)
+                try log.save(whatFits: &saves)
+                syncs.observe(Clock.seconds() - startTime)
             } catch {
                 guard case .full = error, waitForDiskSpace() else { throw error }
+                try makeRoom()
             }
         }
     }

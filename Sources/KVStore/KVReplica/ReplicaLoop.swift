@@ -81,7 +81,7 @@ final class ReplicaLoop: @unchecked Sendable {
     struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
     var diskSpaceMonitor: DiskSpaceMonitor
-    var lastDiskSpaceCheck = Int64.min / 2
+    var lastDiskSpaceCheck: (time: Int64, changedBytes: Int) = (.min / 2, 0)
     var isCheckingDiskSpace = false
     let diskSpaceReading: Mutex<DiskSpaceReading?> = Mutex(nil)
     /// A round of the loop that takes longer than this is counted in `slowRoundsTotal`.
@@ -141,6 +141,7 @@ final class ReplicaLoop: @unchecked Sendable {
         self.openedStorage = nil
         logWriter = LogWriter(
             log: openedStorage.folder.log, state: nil, syncs: metrics.logSyncs,
+            compactsEarly: core.limits.compactsEarly,
             saved: { [self] id, count, seconds in eventLoop.execute { [self] in saved(id, count, seconds) } },
             failed: { [self] error in eventLoop.execute { [self] in fatal("\(error)") } })
         if let state = openedStorage.state { use(state) } else { readState(openedStorage.folder) }
@@ -342,7 +343,7 @@ extension ReplicaLoop {
         if let fault = readCore({ $0.fault }) { exit(onFault: fault) }
         if mayHaveLostItsDisk { removeNewbornMarker() }
         transport?.flush()
-        stateWriter?.writeIfDue(&core)
+        stateWriter?.writeIfDue(&core, isDiskTight: diskSpaceMonitor.isTight)
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
         publishStatus(&core)
         isProcessingOutputs = false

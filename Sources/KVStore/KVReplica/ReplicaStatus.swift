@@ -102,6 +102,10 @@ package struct ReplicaStatus: Sendable {
     /// This member's disk is nearly full.
     package var isDiskLow = false
     package var diskFreeBytes = 0
+    /// The size of the file system; 0 until it has been measured.
+    package var diskTotalBytes: Int = 0
+    /// See `ReplicaCore.isHistoryShort`.
+    package var isHistoryShort: Bool = false
     /// The format of new log entries, which every member understands.
     package var entryVersion = EntryFormat.oldest
     package var counters = ReplicaCounters()

@@ -331,6 +331,7 @@ package final class MasterNode: Sendable {
             electionMilliseconds: configuration.electionMilliseconds)
         result.cut = configuration.machine.cut
         result.stateBytesMax = HealthWatch.ownQuotaBytes(chosen: configuration.quotaBytes)
+        result.compactsEarly = true
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues

@@ -35,6 +35,7 @@ package enum FindingName: String, CaseIterable, Sendable {
 
     case storeNearlyFull = "store-nearly-full"
     case storeFull = "store-full"
+    case storeHistoryShort = "store-history-short"
     case storeDamaged = "store-damaged"
     case storeUndecided = "store-undecided"
     case restoredCopy = "restored-copy"
@@ -86,7 +87,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
         case .loopStuck: .loop
-        case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
+        case .storeNearlyFull, .storeFull, .storeHistoryShort, .storeDamaged, .storeUndecided, .restoredCopy: .store
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority

@@ -227,16 +227,24 @@ extension HealthRules {
         let isLarge: Bool = quota > 0 && Double(size) > 0.9 * Double(quota)
         let fullness: String = "the store is nearly full: \(size / Self.mebibyte) of \(quota / Self.mebibyte) MiB"
         let lowDisks: [String] = answers.filter { $0.report.vitals?.isDiskLow == true }.map(\.master.name)
+        let heaviest: MasterOutcomes.HeavyWriter? = all.compactMap(\.outcomes.heavyWriter).max { $0.bytes < $1.bytes }
+        let writer: String = heaviest.map { "; \($0.account) writes most, above all to \($0.object)" } ?? ""
         var found: [Symptom] = []
         if all.contains(where: \.refusesGrowth) {
             let isDisks: Bool = !isLarge && !lowDisks.isEmpty
             let cause: String = isDisks ? "the disks of \(lowDisks.joined(separator: ", ")) are nearly full" : fullness
             found.append(
                 Symptom(
-                    .storeFull, Self.cluster, "writes that need room are refused, because \(cause)",
+                    .storeFull, Self.cluster, "writes that need room are refused, because \(cause)\(writer)",
                     remedy: isDisks ? remedies.freeDisk(of: lowDisks[0]) : Remedies.deleteObjects))
         } else if isLarge {
-            found.append(Symptom(.storeNearlyFull, Self.cluster, fullness, remedy: Remedies.deleteObjects))
+            found.append(Symptom(.storeNearlyFull, Self.cluster, fullness + writer, remedy: Remedies.deleteObjects))
+        } else if all.contains(where: \.isHistoryShort) {
+            found.append(
+                Symptom(
+                    .storeHistoryShort, Self.cluster,
+                    "history outgrows its room and is compacted early, so clients must list again more often\(writer)",
+                    remedy: "slow down or stop that writer, or give the masters more disk space and a higher quota"))
         }
         if all.contains(where: \.isCopy) {
             found.append(

@@ -69,6 +69,8 @@ package struct MasterVitals: Hashable, Sendable {
     package var diskFreeBytes: Int64 = 0
     package var quotaBytes: Int64 = 0
     package var refusesGrowth: Bool = false
+    /// This master has lately compacted history early, because there was too much.
+    package var isHistoryShort: Bool = false
     /// The names of the members whose state is wrong.
     package var damaged: [String] = []
     package var isUndecided: Bool = false
@@ -99,6 +101,7 @@ package struct MasterVitals: Hashable, Sendable {
         diskFreeBytes = tree["diskFreeBytes"]?.int ?? 0
         quotaBytes = tree["quotaBytes"]?.int ?? 0
         refusesGrowth = tree["refusesGrowth"]?.bool ?? false
+        isHistoryShort = tree["isHistoryShort"]?.bool ?? false
         damaged = tree["damaged"]?.elements.compactMap(\.string) ?? []
         isUndecided = tree["isUndecided"]?.bool ?? false
         isCopy = tree["isCopy"]?.bool ?? false
@@ -121,6 +124,7 @@ package struct MasterVitals: Hashable, Sendable {
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
         if !setup.isEmpty { tree["setup"] = JSON(setup) }
+        if isHistoryShort { tree["isHistoryShort"] = true }
         if isCopy { tree["isCopy"] = true }
         if let cluster { (tree["cluster"], tree["revision"]) = (.string(cluster), .int(revision)) }
         if let unready { tree["unready"] = .string(unready) }
