@@ -61,10 +61,11 @@ extension ReplicaCore {
     var heldLogBytes: Int { min(limits.heldLogBytes, diskRoom.isTight ? limits.budget.historyBytesMin : .max) }
 
     /// Whether to drop this message as if it were lost, because the log is full. That always ends: the log has
-    /// committed entries that the next checkpoint releases.
+    /// committed entries that the next checkpoint releases. On a nearly full disk that checkpoint may need a compaction
+    /// which has yet to arrive, so there only the disk limits the log.
     func lacksLogSpace(for message: Message) -> Bool {
         guard raft.logBytes > limits.fullLogBytes, case .append(let append) = message.body else { return false }
-        return !append.entries.isEmpty && !lacksState && raft.snapshot.index < raft.commitIndex
+        return !append.entries.isEmpty && !lacksState && !diskRoom.isTight && raft.snapshot.index < raft.commitIndex
     }
 
     /// The index after which a short tail begins that ends at `index`. It is limited in entries and in bytes.

@@ -46,11 +46,15 @@ struct Folding {
 }
 
 extension StateStore {
-    /// Writes the pending changes to the table of records if that is due. Deletions go first, because they make room,
-    /// and the rest in key order, because neighbouring keys share a page. It takes several steps, and may end after any
-    /// of them: a start replays all changes after the stored revision, whether or not the table has them.
+    /// Writes the pending changes to the table of records if that is due.
     func foldIfDue(_ mutable: inout MutableState) throws(DiskError) {
-        guard mutable.folding.isDue(needs: try firstNeededRevision(mutable)) else { return }
+        if mutable.folding.isDue(needs: try firstNeededRevision(mutable)) { try fold(&mutable) }
+    }
+
+    /// Deletions go first, because they make room, and the rest in key order, because neighbouring keys share a page.
+    /// It takes several steps, and may end after any of them: a start replays all changes after the stored revision,
+    /// whether or not the table has them.
+    func fold(_ mutable: inout MutableState) throws(DiskError) {
         let (writtenRevision, pending) = (mutable.folding.writtenRevision, mutable.folding.pending)
         let sorted: [(key: Key, value: KeyValue?)] = pending.sorted { $0.key < $1.key }
         var changes = (sorted.filter { $0.value == nil } + sorted.filter { $0.value != nil })[...]

@@ -231,6 +231,10 @@ extension StateStore {
 
     private func dropHistory(_ mutable: inout MutableState) throws(DiskError) {
         try deleteHistory(.zero..<mutable.folding.foldedRevision.next)
+        if mutable.folding.foldedRevision < mutable.folding.writtenRevision {
+            try unlessFull { () throws(DiskError) in try fold(&mutable) }
+            try deleteHistory(.zero..<mutable.folding.foldedRevision.next)
+        }
         guard isUrgent(mutable), try database.integer("PRAGMA auto_vacuum") == Self.incrementalVacuum else { return }
         while try returnFreePages() > 0 {}
         try database.checkpoint()
