@@ -45,6 +45,8 @@ func complaints(of bug: PlantedBug) -> [String] {
             "lacks committed", "is not durable on a quorum", "was changed", "has two leaders", "voted twice",
             "logs differ", "is refused, and lost no data"
         ]
+    case .repeatsChunks: ["the wire carries"]
+    case .sendsWholeMessages: ["has caused an election", "write has failed", "the wire carries"]
     case .dropsTransfers: ["no member takes over"]
     case .noFencing: ["had an effect outside of its term"]
     case .expiresByLocalClock: ["ended at log time", "too early"]

@@ -120,6 +120,7 @@ private func bound(_ bug: PlantedBug) -> (seeds: Int, weather: Weather) {
     case .truncatesBelowMark: (60, .rot)
     case .forgetsPromises, .countsEchoes, .transfersUnderLease, .stopsClockInPause, .driftsBeyondBound: (120, .siege)
     case .countsWitnessAlways, .sendsWitnessAll, .sendsWitnessUnsaved: (20, .rot)
+    case .repeatsChunks, .sendsWholeMessages: (20, .mixed)
     case .ignoresLateness: (10, .busy)
     case .comparesOnlyTerms, .stopsAtDispute, .forgetsLineage: (100, .mixed)
     }

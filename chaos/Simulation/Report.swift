@@ -10,6 +10,7 @@ package struct Report: Sendable, CustomStringConvertible {
         case resyncs, leases, leasesEnded, leasesKept, leasesRevoked, clockJumps
         case watchesResumed, watchedEvents, bookmarks, shortWindows, watchesFromDisk, watchesBehindDisk, watchesTooLate
         case snapshotTransfers, snapshotPieces, snapshotsCutOff, snapshotsInstalled, compactions
+        case slowSnapshots, slowLogs, resumedTransfers
         case messagesDelivered, messagesLost, messagesDuplicated, messagesLate, messagesClogged
         case crashes, powerCuts, lostSaves, bitRot, misdirectedWrites, lostEnds, unreadableLogs, unreadableMarks,
             unreadableStates, segmentsReplaced, statesSetAside, damagedStarts, logsSetAside,

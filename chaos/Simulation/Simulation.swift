@@ -18,6 +18,11 @@ package enum Simulation {
         seed: UInt64, steps: Int = stepsDefault, planted: PlantedBug? = nil, weather: Weather = .mixed,
         trace: Bool = false
     ) -> Report {
+        if planted?.needsSlowLink == true {
+            var report = Report(seed: seed)
+            SlowLink.run(planted: planted, report: &report)
+            return report
+        }
         if planted?.needsRollback == true {
             var report = Report(seed: seed)
             Rollback.run(planted: planted, report: &report)
@@ -32,6 +37,9 @@ package enum Simulation {
         world.runLoss()
         var report = world.finish()
         if report.violation == nil, planted == nil, weather == .mixed { Rollback.run(planted: nil, report: &report) }
+        if report.violation == nil, planted == nil, weather == .mixed, seed.isMultiple(of: 2) {
+            SlowLink.run(planted: nil, report: &report)
+        }
         return report
     }
 

@@ -380,7 +380,9 @@ extension ReplicaCore {
         var next = now + min(requestTimeout, limits.resendMilliseconds)
         for (serial, proposal) in proposals.pending {
             var due = proposal.since + requestTimeout
-            if case .forwarded(_, _, let at) = proposal.stage { due = min(due, at + limits.resendMilliseconds) }
+            if case .forwarded(_, _, let at) = proposal.stage {
+                due = min(due, leaderLink.quietSince(forwardedAt: at) + limits.resendMilliseconds)
+            }
             if due <= now { overdue.append(serial) } else { next = min(next, due) }
         }
         proposals.nextExpiry = next

@@ -104,7 +104,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var sessionIdleWhenFullMilliseconds: Int64 = 60_000
     /// The number of log entries that are kept before the durable state's index, for followers that lag.
     package var logTailEntries: UInt64 = 4096
-    /// A snapshot is sent in chunks of about this size, one at a time.
+    /// A snapshot is sent in chunks of about this size.
     package var snapshotChunkBytes = 256 << 10
     /// Above this log size, only a short tail is kept.
     package var logBytesMax = 64 << 20
@@ -174,6 +174,9 @@ package struct ReplicaCore: Sendable {
     /// The log positions that must not be compacted, because followers need them after a snapshot.
     var logHolds: [LogHold] = []
     var snapshotReceiver: SnapshotReceiver?
+    /// The last snapshot that has arrived completely, for a sender that has missed the last answer.
+    var receivedTransfer: (transfer: UInt64, next: UInt64)?
+    var leaderLink: LeaderLink = LeaderLink()
     /// A received state that was handed to Raft, until its save is done.
     var stagedState: StateMachine?
     /// The ID of the save that installs `stagedState`.
@@ -452,9 +455,6 @@ package struct ReplicaCore: Sendable {
 
     /// Reports that a connection was reset and a new one refused, which means that the peer's process is gone.
     package mutating func connectionLost(to peer: PeerID) { raft.connectionLost(to: peer) }
-
-    /// Reports that the transport dropped messages to this peer.
-    package mutating func unreachable(_ peer: PeerID) { raft.peerUnreachable(peer) }
 
     /// Whether entries were applied since the last `takeStateChanges`.
     package var hasUnsavedState: Bool { state.appliedIndex > indexHandedToDatabase }
