@@ -9,16 +9,17 @@ final class LogSegment: LogMediumSegment, Sendable {
     let number: UInt64
     let path: String
     let capacity: Int
+    let identity: FileIdentity
     private let descriptor: Int32
     private let readCall: ReadCall
 
     fileprivate init(
-        _ number: UInt64, _ path: String, _ capacity: Int, _ descriptor: Int32, _ readCall: @escaping ReadCall
+        _ number: UInt64, _ path: String, _ status: stat, _ descriptor: Int32, _ readCall: @escaping ReadCall
     ) {
         self.readCall = readCall
         self.number = number
         self.path = path
-        self.capacity = capacity
+        (capacity, identity) = (Int(status.st_size), FileIdentity(status))
         self.descriptor = descriptor
     }
 
@@ -49,6 +50,13 @@ final class LogSegment: LogMediumSegment, Sendable {
         let code = errno
         return code == ENOSPC || code == EDQUOT
             ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
+    }
+
+    /// Up to `count` bytes; nil if they cannot be read.
+    func peek(_ count: Int, at offset: Int) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: count)
+        let length: Int = pread(descriptor, &bytes, count, off_t(offset))
+        return length < 0 ? nil : Array(bytes.prefix(length))
     }
 
     func read() throws(DiskError) -> [UInt8] { try readAllowingLoss().bytes }
@@ -129,7 +137,7 @@ final class LogFolder: LogMedium {
         guard descriptor >= 0 else { throw .failed("\(file): errno \(errno)") }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .failed("\(file): errno \(errno)") }
-        return LogSegment(number, file, Int(status.st_size), descriptor, readCall)
+        return LogSegment(number, file, status, descriptor, readCall)
     }
 
     /// Creates a segment with at least this capacity, from a spare file if possible. Its name is durable on return.

@@ -17,10 +17,10 @@ package final class LogStore: @unchecked Sendable {
     }
     /// An upper bound of the size of a `base` or `reset` record.
     private static let controlRecordBytesMax = 64
-    private let medium: any LogMedium
-    private var segments: [any LogMediumSegment] = []
+    private var medium: any LogMedium
+    private(set) var segments: [any LogMediumSegment] = []
     /// The offset in the last segment at which the next record is written.
-    private var writeOffset = 0
+    private(set) var writeOffset = 0
     /// The term, vote and commit index.
     package private(set) var hardState = HardState()
     /// The hard state as the log's records have it. `hardState` may be newer, if `raft.mark` supplied a term or vote.
@@ -39,7 +39,7 @@ package final class LogStore: @unchecked Sendable {
     ///   updated there.
     /// - It is cleared when the loss is repaired: by `raiseMark` once the commit index reaches its index, or by
     ///   `restored` if the state has already applied that index. From then on the mark follows the log again.
-    private var unreachedMark: LogMark?
+    private(set) var unreachedMark: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
@@ -88,9 +88,20 @@ package final class LogStore: @unchecked Sendable {
     private func raiseMark() throws(DiskError) {
         let isRepaired = unreachedMark.map { hardState.commit >= $0.index } ?? false
         if isRepaired { unreachedMark = nil }
-        try writeMark(
-            index: unreachedMark?.index ?? last.index,
-            checksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0, isSynced: isRepaired)
+        try medium.writeMark(mark.encode(), isSynced: isRepaired)
+    }
+
+    var mark: LogMark {
+        LogMark(
+            term: hardState.term, vote: hardState.vote, index: unreachedMark?.index ?? last.index,
+            entryChecksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0)
+    }
+
+    /// Closes the segments, and continues with the log on another medium.
+    func reopen(_ makeMedium: () throws -> any LogMedium) throws {
+        segments = []
+        medium = try makeMedium()
+        _ = try load()
     }
 
     /// Encodes a batch in a crash-safe order, because only a prefix of it may reach the disk. Term and vote come first,

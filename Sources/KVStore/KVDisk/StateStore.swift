@@ -40,7 +40,8 @@ package final class StateStore: Sendable {
     static let formatWithAuth: Int64 = 6
     /// The formats that this program can read.
     static let formats: ClosedRange<Int64> = 1...6
-    let database: Database
+    /// Replaced only under the lock, by `rewrite`.
+    nonisolated(unsafe) var database: Database
     let mutable = Mutex(MutableState())
     /// The free bytes inside the database file as of the last write. Deleted and compacted rows leave this space.
     let reusable = Atomic<Int>(0)

@@ -1,5 +1,6 @@
 // The thread that writes the Raft log. Saves that queue up while the disk is busy form the next batch. A snapshot is
 // installed before the log is reset to it. On a full disk the write is retried; any other failure ends the process.
+// While the store's files are lost, all steps are held back, and a failure is no reason to end.
 import Glibc
 import KVCore
 import KVDisk
@@ -20,7 +21,15 @@ package final class LogWriter: Sendable {
         var steps: [Step] = []
         /// Whether `drain` is queued or running on the thread.
         var isScheduled = false
+        var isHeld: Bool = false
+        /// Changes whenever steps may have been taken or put back, which outdates an image.
+        var generation: Int = 0
+        /// A failed write of the state's thread, which the next check of the files judges.
+        var stateFailure: DiskError?
     }
+    /// The check of the store's files, and the receiver of its results, which runs on the log's thread.
+    private let watch: Mutex<(files: StoreFiles, report: @Sendable (FileReport) -> Void)?> = Mutex(nil)
+    private let isCheckDue: Atomic<Bool> = Atomic(false)
     private let log: LogStore
     private let state: Mutex<StateStore?>
     private let thread = WorkerThread("log", niceness: WorkerThread.urgentNiceness)
@@ -47,7 +56,10 @@ package final class LogWriter: Sendable {
     }
 
     /// Provides the state database, into which snapshots from the leader are installed.
-    func use(_ store: StateStore) { state.withLock { $0 = store } }
+    func use(_ store: StateStore) {
+        state.withLock { $0 = store }
+        thread.submit { [self] in files?.use(store) }
+    }
 
     private func requireStateStore() throws(DiskError) -> StateStore {
         guard let store = state.withLock({ $0 }) else { throw .failed("state.sqlite is not open") }
@@ -83,7 +95,7 @@ package final class LogWriter: Sendable {
     /// Drops the log entries up to `index`. On a full disk this is skipped, and a later compaction drops them.
     func compact(to index: LogIndex) {
         thread.submit { [self] in
-            guard !isAbandoned.load(ordering: .relaxed) else { return }
+            guard !isAbandoned.load(ordering: .relaxed), !isHeld else { return }
             reportingFailure { () throws(DiskError) in
                 try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
             }
@@ -104,9 +116,12 @@ package final class LogWriter: Sendable {
             guard !isAbandoned.load(ordering: .relaxed) else { return }
             let startTime = Clock.milliseconds()
             var progress: (last: SaveID, count: Int)?
-            guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else { return }
+            guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else {
+                return putBack(batch)
+            }
             if let progress { saved(progress.last, progress.count, Double(Clock.milliseconds() - startTime) / 1000) }
         }
+        guard !isHeld else { return }
         // Nothing waits now, so there is time to preallocate the log's next segment file.
         reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.prepare() } }
     }
@@ -119,10 +134,10 @@ package final class LogWriter: Sendable {
     }
 
     private func takeSteps() -> [Step]? {
-        queue.withLock { queue in
-            defer { queue.steps = [] }
-            queue.isScheduled = !queue.steps.isEmpty
-            return queue.steps.isEmpty ? nil : queue.steps
+        checkFilesIfDue()
+        return queue.withLock { queue in
+            queue.isScheduled = !queue.steps.isEmpty && !queue.isHeld
+            return queue.isScheduled ? exchange(&queue.steps, with: []) : nil
         }
     }
 
@@ -165,9 +180,10 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned.
+    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned or is held.
     private func waitForDiskSpace() -> Bool {
-        guard !isAbandoned.load(ordering: .relaxed) else { return false }
+        checkFilesIfDue()
+        guard !isAbandoned.load(ordering: .relaxed), !isHeld else { return false }
         usleep(200_000)  // 200 ms
         return true
     }
@@ -180,9 +196,99 @@ package final class LogWriter: Sendable {
             return true
         } catch {
             // Errors are not reported once the writer has been abandoned.
-            if !isAbandoned.load(ordering: .relaxed) { failed(error) }
+            if !isAbandoned.load(ordering: .relaxed) { judge(error, of: .log) }
             return false
         }
+    }
+}
+
+// MARK: Lost files
+
+extension LogWriter {
+    private var files: StoreFiles? { watch.withLock { $0?.files } }
+    private var isHeld: Bool { queue.withLock { $0.isHeld } }
+
+    func watch(_ files: StoreFiles, report: @escaping @Sendable (FileReport) -> Void) {
+        watch.withLock { $0 = (files, report) }
+    }
+
+    /// Call this after the member has written its founding mark.
+    func noteFounding() {
+        thread.submit { [self] in
+            do throws(FileError) { try files?.readFixedFiles() } catch { failed(.failed("\(error)")) }
+        }
+    }
+
+    /// Checks the files between two batches. A failure of the state's thread ends the process unless files are lost.
+    func checkFiles(afterStateFailure failure: DiskError? = nil) {
+        if let failure { queue.withLock { $0.stateFailure = failure } }
+        if !isCheckDue.exchange(true, ordering: .acquiringAndReleasing) {
+            thread.submit { [self] in checkFilesIfDue() }
+        }
+    }
+
+    private func checkFilesIfDue() {
+        guard isCheckDue.exchange(false, ordering: .acquiringAndReleasing), !isAbandoned.load(ordering: .relaxed)
+        else { return }
+        if let failure = queue.withLock({ $0.stateFailure.take() }) { return judge(failure, of: .state) }
+        let trouble: StoreFileTrouble? = files?.findTrouble()
+        if trouble != nil || isHeld { publish(FileReport(trouble: trouble)) }
+    }
+
+    private func judge(_ failure: DiskError, of part: StoreFiles.Part) {
+        guard let files, files.findTrouble() != nil || isHeld else { return failed(failure) }
+        files.spoil(part)
+        publish(FileReport(trouble: files.findTrouble()))
+    }
+
+    /// Holds or releases the steps, and tells the loop.
+    private func publish(_ report: FileReport) {
+        let isWhole: Bool = report.trouble == nil
+        let wasHeld: Bool = queue.withLock { queue in
+            if isWhole { queue.generation += 1 }
+            return exchange(&queue.isHeld, with: !isWhole)
+        }
+        if case .unmounted? = report.trouble, !wasHeld { files?.noteUnmounted() }
+        watch.withLock { $0?.report }?(report)
+        if isWhole { thread.submit { [self] in drain() } }
+    }
+
+    /// Keeps a batch that has failed, if the files are to be written again.
+    private func putBack(_ batch: [Step]) {
+        queue.withLock { queue in
+            guard queue.isHeld else { return }
+            (queue.steps, queue.isScheduled, queue.generation) = (batch + queue.steps, false, queue.generation + 1)
+        }
+    }
+
+    /// Writes the lost files from an image that covers all saves submitted so far.
+    func restoreFiles(_ image: ReplicaImage) {
+        let (covered, generation): ([Step], Int?) = queue.withLock { ($0.steps, $0.isHeld ? $0.generation : nil) }
+        thread.submit { [self] in
+            checkFilesIfDue()
+            guard let files, !isAbandoned.load(ordering: .relaxed) else { return }
+            let isCurrent: Bool = queue.withLock { $0.generation == generation }
+            guard isCurrent, let parts = files.restore(image, isStatePending: covered.contains(where: Self.needsState))
+            else { return publish(FileReport(trouble: files.findTrouble(), restore: .failed)) }
+            if parts.contains(.log) { finish(covered) }
+            publish(FileReport(trouble: nil, restore: .done))
+        }
+    }
+
+    private static func needsState(_ step: Step) -> Bool {
+        switch step {
+        case .save(let save): save.state != nil
+        case .distrust: true
+        case .other: false
+        }
+    }
+
+    /// Completes the first steps of the queue, whose effects on log and state the new files have.
+    private func finish(_ covered: [Step]) {
+        queue.withLock { $0.steps.removeFirst(covered.count) }
+        for case .other(let work) in covered { work() }
+        let ids: [SaveID] = covered.compactMap { if case .save(let save) = $0 { save.raft.id } else { nil } }
+        if let last = ids.last { saved(last, ids.count, 0) }
     }
 }
 

@@ -29,7 +29,13 @@ final class StateWriter: @unchecked Sendable {
     private let durable: @Sendable (LogIndex) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
-    private var isBusy = false
+    private(set) var isBusy = false
+    private let isPausedFlag: Atomic<Bool> = Atomic(false)
+    /// Nothing is written while the store's files are lost.
+    var isPaused: Bool {
+        get { isPausedFlag.load(ordering: .relaxed) }
+        set { isPausedFlag.store(newValue, ordering: .relaxed) }
+    }
     /// Whether some writes have not been synced by a checkpoint yet.
     private var hasUnsyncedWrites = false
     private var lastWrite: Int64 = 0
@@ -61,7 +67,7 @@ final class StateWriter: @unchecked Sendable {
     /// under load there is always something to write.
     func writeIfDue(_ core: inout ReplicaCore) {
         times.note(core.state.revision, at: Clock.unixMilliseconds())
-        guard !isBusy else { return }
+        guard !isBusy, !isPaused else { return }
         let now = Clock.milliseconds()
         if hasUnsyncedWrites, isCheckpointDue(now, core.raft.logBytes) {
             hasUnsyncedWrites = false
@@ -124,7 +130,7 @@ final class StateWriter: @unchecked Sendable {
     private func writeRetrying(_ changes: StateChanges) throws(DiskError) {
         try store.write(changes) {
             usleep(100_000)  // 100 ms
-            return !isEnding.load(ordering: .relaxed)
+            return !isEnding.load(ordering: .relaxed) && !isPaused
         }
     }
 
@@ -140,7 +146,7 @@ final class StateWriter: @unchecked Sendable {
     /// would leave a gap. Returns whether the thread has ended.
     func end(_ changes: StateChanges?) -> Bool {
         isEnding.store(true, ordering: .relaxed)
-        if let changes {
+        if let changes, !isPaused {
             thread.submit { [store] in
                 do throws(DiskError) {
                     try store.write(changes)

@@ -17,6 +17,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case masterOutdated = "master-outdated"
     case masterLearner = "master-learner"
     case masterSafeMode = "master-safe-mode"
+    case masterFilesLost = "master-files-lost"
     case masterDiskSlow = "master-disk-slow"
     case masterDiskLow = "master-disk-low"
     case masterMemoryLow = "master-memory-low"
@@ -81,7 +82,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .singleMaster, .twoMasters, .mastersDiffer: .masters
         case .plannedWork, .turnOverdue: .turn
         case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
-            .masterSafeMode, .masterReserveLow,
+            .masterSafeMode, .masterReserveLow, .masterFilesLost,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
@@ -154,6 +155,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
         case .masterReserveLow, .clusterReserveLow, .nodeReserveLow: .seconds(2)
         case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster: .zero
+        case .masterFilesLost: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
         // A busy master answers late for a while, and one that starts opens its store before its API.

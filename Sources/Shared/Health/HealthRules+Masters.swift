@@ -109,7 +109,7 @@ extension HealthRules {
         guard let vitals = report.vitals, let reason = vitals.unready else { return nil }
         // These have findings of their own, with a better remedy.
         if vitals.isDiskLow || vitals.refusesGrowth || vitals.isUndecided || !vitals.damaged.isEmpty { return nil }
-        if report.isLearner || !report.stalledLoops.isEmpty { return nil }
+        if report.isLearner || !report.stalledLoops.isEmpty || vitals.lostFiles != nil { return nil }
         let others: String = unconnected(report).joined(separator: ", ")
         if !others.isEmpty {
             return Symptom(
@@ -163,7 +163,8 @@ extension HealthRules {
             let text: String = "its disk is nearly full: \(vitals.diskFreeBytes / Self.mebibyte) MiB are free"
             found.append(Symptom(.masterDiskLow, master.name, text, remedy: remedies.freeDisk(of: master.name)))
         }
-        if vitals.syncSeconds >= Self.slowSyncSeconds {
+        if let files = files(of: master, vitals) { found.append(files) }
+        if vitals.syncSeconds >= Self.slowSyncSeconds, vitals.lostFiles == nil {
             let text: String = "its disk is slow or hangs: a sync takes \((vitals.syncSeconds * 10).rounded() / 10) s"
             found.append(Symptom(.masterDiskSlow, master.name, text, remedy: Remedies.mendDisk))
         }
@@ -176,6 +177,20 @@ extension HealthRules {
                     remedy: "give \(master.name) more memory or a higher limit, or \(Remedies.deleteObjects)"))
         }
         return found
+    }
+
+    private func files(of master: MasterEvidence, _ vitals: MasterVitals) -> Symptom? {
+        let log: String = "its log: " + remedies.log(.master, name: master.name)
+        if let lost = vitals.lostFiles {
+            return Symptom(
+                .masterFilesLost, master.name, "its store acknowledges nothing, because \(lost)",
+                remedy: "do not restart it: mount its disk again, or let it write to its data directory; \(log)")
+        }
+        return vitals.restoredFiles.map {
+            Symptom(
+                .masterFilesLost, master.name, "it has written its store again from memory, because \($0)",
+                remedy: "stop whatever changes the store's files; this finding ends after ten minutes; \(log)")
+        }
     }
 
     private func standby(_ master: MasterEvidence, _ trial: MasterTrial) -> Symptom? {

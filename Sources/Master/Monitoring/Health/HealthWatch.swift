@@ -151,6 +151,13 @@ package final class HealthWatch: Sendable {
         (vitals.isInSafeMode, vitals.authorityEnd, vitals.accepted) = (isInSafeMode, authorityEnd, accepted)
         (vitals.syncSeconds, vitals.isDiskLow) = (status.syncSeconds, status.isDiskLow)
         vitals.setup = setup
+        if let files = status.fileFinding {
+            if files.isRestored {
+                vitals.restoredFiles = "\(files.trouble)"
+            } else {
+                vitals.lostFiles = "\(files.trouble)"
+            }
+        }
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
         vitals.quotaBytes = Int64(replica.configuration.stateBytesMax)
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
