@@ -34,7 +34,13 @@ final class StateWriter: @unchecked Sendable {
     private let durable: @Sendable (LogIndex) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
-    private var isBusy = false
+    private(set) var isBusy = false
+    private let isPausedFlag: Atomic<Bool> = Atomic(false)
+    /// Nothing is written while the store's files are lost.
+    var isPaused: Bool {
+        get { isPausedFlag.load(ordering: .relaxed) }
+        set { isPausedFlag.store(newValue, ordering: .relaxed) }
+    }
     /// Whether some writes have not been synced by a checkpoint yet.
     private var hasUnsyncedWrites = false
     /// The size of the changes that the store was given and has not written yet.
@@ -72,7 +78,7 @@ final class StateWriter: @unchecked Sendable {
     /// always something to write. A batch frees as much space as it takes, so the rest of that work can come last.
     func writeIfDue(_ core: inout ReplicaCore, isDiskTight: Bool) {
         times.note(core.state.revision, at: Clock.unixMilliseconds())
-        guard !isBusy else { return }
+        guard !isBusy, !isPaused else { return }
         let now = Clock.milliseconds()
         let isUrgent: Bool = hasUnsyncedWrites && now - lastCheckpoint >= Self.urgentMilliseconds && core.needsSpace
         if hasUnsyncedWrites, isUrgent || isCheckpointDue(now, core.raft.logBytes) {
@@ -171,7 +177,7 @@ final class StateWriter: @unchecked Sendable {
     /// are applied again from the log. Returns whether the thread has ended.
     func end(_ changes: StateChanges?) -> Bool {
         isEnding.store(true, ordering: .relaxed)
-        if let changes {
+        if let changes, !isPaused {
             thread.submit { [store] in
                 do throws(DiskError) {
                     try store.write(changes)

@@ -156,6 +156,13 @@ package final class HealthWatch: Sendable {
         (vitals.isInSafeMode, vitals.authorityEnd, vitals.accepted) = (isInSafeMode, authorityEnd, accepted)
         (vitals.syncSeconds, vitals.isDiskLow) = (status.syncSeconds, status.isDiskLow)
         vitals.setup = setup
+        if let files = status.fileFinding {
+            if files.isRestored {
+                vitals.restoredFiles = "\(files.trouble)"
+            } else {
+                vitals.lostFiles = "\(files.trouble)"
+            }
+        }
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
         vitals.quotaBytes = state.withLock { $0.ownQuotaBytes } ?? quota.ownBytes
         vitals.isHistoryShort = status.isHistoryShort
