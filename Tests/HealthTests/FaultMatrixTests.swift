@@ -118,6 +118,9 @@ struct FaultMatrixTests {
         Fault("stuck loop", "loop-stuck scheduler@m2") {
             $0.statuses["m2"]?["loops"] = [["loop": "scheduler", "object": "a/b", "state": "stalled"]]
         },
+        Fault("cache behind", "cache-behind secrets@m2", seconds: 11) {
+            $0.statuses["m2"]?["cacheWaits"] = ["secrets": ["token-cleaner"]]
+        },
         .field("offsite", ["state": "failed"], "backup-failed cluster"),
         .field("offsite", ["state": "missing"], "backup-missing cluster"),
         .field("offsite", ["state": "paused"], "backup-paused cluster"), .field("offsite", .null, "no-backups cluster"),
@@ -127,6 +130,7 @@ struct FaultMatrixTests {
     private static let trials: [Fault] = [
         .trial(MasterTrial(.sharedAddress, target: "10.0.0.9", .failed("masked")), "cannot-take-address m2"),
         .trial(MasterTrial(.backup, .failed("no rclone")), "cannot-back-up m2"),
+        .trial(MasterTrial(.dailyBackup, .failed("exit-code")), "daily-backup-failed m2"),
         .trial(MasterTrial(.wayBack, .failed("no image")), "cannot-revert m2"),
         .trial(MasterTrial(.link, target: "m3", .unknown), "master-trial-unknown m2", seconds: 31),
         .trial(MasterTrial(.kubelet, target: "w1", .failed("silent")), "kubelet-unreachable w1", seconds: 21),
@@ -183,6 +187,15 @@ struct FaultMatrixTests {
         #expect(isMissed(["w1": ["m1"], "w2": ["m1", "m2"]]))
         #expect(!isMissed(["w1": ["m1"]]) && !isMissed(["w1": ["m1"], "w2": ["m2"]]))
         #expect(!isMissed(["w1": ["m1"], "w2": ["m1", "m2", "m3"]]))
+    }
+
+    @Test(arguments: [("packets are often lost", false), ("so many packets are lost that requests fail", true)])
+    func `a lossy path makes a master missed by all only if requests fail`(cause: String, isMissed: Bool) {
+        var scene = Scene()
+        for node in ["w1", "w2"] {
+            scene.set("MasterUnreachable", "True", on: node, message: "the master at m1.example:6443: \(cause)")
+        }
+        #expect(scene.evidence.isMissedByAllNodes(master: "m1") == isMissed)
     }
 
     @Test func `failed writes that are few or close together give no finding`() {

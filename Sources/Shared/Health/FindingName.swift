@@ -29,6 +29,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case twoMasters = "two-masters"
     case mastersDiffer = "masters-differ"
     case loopStuck = "loop-stuck"
+    case cacheBehind = "cache-behind"
 
     case plannedWork = "planned-work"
     case turnOverdue = "turn-overdue"
@@ -46,6 +47,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case backupFailed = "backup-failed"
     case backupMissing = "backup-missing"
     case backupPaused = "backup-paused"
+    case dailyBackupFailed = "daily-backup-failed"
     case cannotBackUp = "cannot-back-up"
     case cannotRevert = "cannot-revert"
     case authorityExpires = "authority-expires"
@@ -85,7 +87,8 @@ package enum FindingName: String, CaseIterable, Sendable {
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
-        case .loopStuck: .loop
+        case .dailyBackupFailed: .master
+        case .loopStuck, .cacheBehind: .loop
         case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
@@ -137,6 +140,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
         case .podsWait, .masterReserveLow, .clusterReserveLow: false
+        case .cacheBehind, .dailyBackupFailed: false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node
         }
@@ -156,6 +160,8 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
+        // The first lists of a large cluster take some seconds.
+        case .cacheBehind: .seconds(10)
         // A busy master answers late for a while, and one that starts opens its store before its API.
         case .masterAPISlow: .seconds(20)
         // The port of a dead or restarting worker is closed while its Node is still ready.

@@ -31,7 +31,7 @@ package struct HealthEvidence: Sendable {
         guard let nodes, nodes.troubled.count == nodes.count, let own = masters.first(where: { $0.name == name })
         else { return false }
         let ready: [NodeEvidence] = nodes.troubled.filter { $0.readiness == .ready }
-        return ready.count > 1 && ready.allSatisfy { $0.misses(own) && !masters.allSatisfy($0.misses) }
+        return ready.count > 1 && ready.allSatisfy { $0.isCutOff(from: own) && !masters.allSatisfy($0.isCutOff) }
     }
 }
 
@@ -122,6 +122,14 @@ package struct NodeEvidence: Hashable, Sendable {
     func misses(_ master: MasterEvidence) -> Bool {
         guard case .failed(let text) = trials[.masters] else { return false }
         return text.contains("\(NodeTrial.missedMaster)\(master.host.bracketed):")
+    }
+
+    /// Whether the node's requests to the master fail. On a path that only loses packets often, they succeed.
+    func isCutOff(from master: MasterEvidence) -> Bool {
+        guard case .failed(let text) = trials[.masters] else { return false }
+        return text.split(separator: TrialOutcome.separator).contains {
+            $0.contains("\(NodeTrial.missedMaster)\(master.host.bracketed):") && !$0.hasSuffix(MasterTrial.lossEnding)
+        }
     }
 
     var lowReserves: [Reserve] {

@@ -196,6 +196,11 @@ extension HealthRules {
             return Symptom(
                 .cannotRevert, master.name, "the way back to kubeadm has closed, or will soon: \(failure)",
                 remedy: "on \(master.host): mend that until 'tern adopt check' passes, or accept this finding to stay")
+        case (.dailyBackup, .failed(let result)):
+            return Symptom(
+                .dailyBackupFailed, master.name, "its last daily backup has failed, with the result \(result)",
+                remedy:
+                    "on \(master.host): mend what 'journalctl -u tern-backup' shows, then systemctl start tern-backup")
         case (.backup, .failed(let failure)):
             return Symptom(
                 .cannotBackUp, master.name, "it could not make the offsite backup: \(failure)",

@@ -59,7 +59,7 @@ package struct HealthRules {
         let isolated: [Symptom] = outvoted
         guard isolated.isEmpty else { return isolated }
         let parts: [[Symptom]] = [
-            masters, links, store, loops, voters, differences, majority, address, backup, authority, nodes
+            masters, links, store, loops, caches, voters, differences, majority, address, backup, authority, nodes
         ]
         let causes: [Symptom] = parts.flatMap { $0 }
         let seen: [Symptom] = outcomes(beside: causes)
@@ -118,7 +118,7 @@ package struct HealthRules {
                 Symptom(.noBackups, Self.cluster, "none is set up, so no backup leaves the masters", remedy: remedy)
             ]
         case .failed(let failure):
-            let remedy: String = "mend that, then there: " + offsite("run")
+            let remedy: String = "mend that; this shows the program's own message there: " + offsite("run")
             return [Symptom(.backupFailed, Self.cluster, "it failed \(failure)", remedy: remedy)]
         case .missing(let since):
             let text: String = "none was made since \(Timestamp.text(since))"

@@ -11,12 +11,17 @@ package struct MasterReport: Sendable {
         case paused
     }
 
+    /// The member of `/tern/status` that holds `cacheWaits`.
+    package static let waitsField: String = "cacheWaits"
+
     package var hasLeader: Bool
     package var isLearner: Bool
     package var stateBytes: Int64
     /// In seconds since 1970.
     package var startedAt: Double?
     package var stalledLoops: [(loop: String, object: String, reason: String)]
+    /// The loops that wait for the master's cache of a resource.
+    package var cacheWaits: [(resource: String, loops: [String])]
     package var backup: Backup
     package var sharedAddress: (address: String, isHeld: Bool)?
     package var trials: [MasterTrial]
@@ -31,6 +36,7 @@ package struct MasterReport: Sendable {
         stalledLoops = (status["loops"]?.elements ?? []).filter { $0["state"]?.string == "stalled" }.map {
             ($0["loop"]?.string ?? "", $0["object"]?.string ?? "", $0["reason"]?.string ?? "")
         }
+        cacheWaits = (status[Self.waitsField]?.object ?? [:]).map { ($0.key, $0.value.elements.compactMap(\.string)) }
         backup = Self.backup(status["offsite"])
         sharedAddress = status["apiAddress", "address"]?.string.map {
             ($0, status["apiAddress", "isHeld"]?.bool == true)

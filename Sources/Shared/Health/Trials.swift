@@ -98,6 +98,8 @@ package struct MasterTrial: Hashable, Sendable {
         case sharedAddress
         /// This master could make the offsite backup.
         case backup
+        /// The last daily backup of this master's machine has succeeded.
+        case dailyBackup
         /// This master reaches the kubelet of the node `target`. Only failures are listed.
         case kubelet
         /// This master of an adopted cluster could be given back to kubeadm.

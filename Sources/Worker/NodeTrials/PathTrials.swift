@@ -85,7 +85,7 @@ package final class PathTrials {
         if hasBegun { finishRound() }
         func texts(_ level: PathGrade.Level, _ isWanted: (TrialTarget) -> Bool) -> [String] {
             let cause: String =
-                level == .lossy ? "packets are often lost" : "so many packets are lost that requests fail"
+                level == .lossy ? "packets \(MasterTrial.lossEnding)" : "so many packets are lost that requests fail"
             return tracks.filter { isWanted($0.key) && $0.value.grade.level == level && !$0.value.streak.isFailed }
                 .map { "\($0.key): \(cause)" }
         }

@@ -45,7 +45,7 @@ extension Diagnosis {
 extension Finding {
     /// An upgrade may be the cure for these, or is not endangered by them.
     private static let upgradable: [FindingName] = [
-        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck
+        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck, .cacheBehind, .dailyBackupFailed
     ]
 
     package init(_ finding: HealthFinding) {
