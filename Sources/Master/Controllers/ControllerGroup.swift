@@ -36,6 +36,9 @@ package final class ControllerGroup: Sendable {
     /// The statistics of each controller's work queue on this master.
     package var queues: [(name: String, queue: WorkQueueStatistics)] { controllers.statistics }
 
+    /// The names of the controllers that wait for a cache of this master, by its resource.
+    package var waits: [String: Set<String>] { controllers.waits }
+
     package var unreadyNodeCount: Int { caches.nodes.all { $0.ready != "True" }.count }
 
     /// Whether heartbeats count here. Another program that watches the nodes sees only their Leases.
@@ -90,7 +93,7 @@ package final class ControllerGroup: Sendable {
     }
 
     /// Returns once the caches are filled, or the group was stopped.
-    package func waitForCaches() async { for cache in caches.copies { await cache.waitForSync() } }
+    package func waitForCaches() async { await caches.waitForSync() }
 
     /// Stops everything; the group cannot be started again.
     package func stop() {
@@ -126,10 +129,10 @@ package final class ControllerGroup: Sendable {
         }
     }
 
-    /// Runs term `number`: waits until the caches show the previous leader's writes, starts the loops, and renews the
-    /// Leases until the task is cancelled.
+    /// Runs term `number`: waits until each cache shows the previous leader's writes or is closed, starts the loops,
+    /// and renews the Leases until the task is cancelled.
     private func run(_ leader: ActingLeader, _ leases: [LeaderLease], _ number: Int) async {
-        await leader.client.bringUpToDate(caches.copies)
+        await caches.gates.catchUp()
         let isCurrent = term.withLock { term in
             guard term.number == number else { return false }
             controllers.activate(leader)

@@ -45,6 +45,18 @@ final class Controllers: Sendable {
         (loops + [garbageLoop]).map { ($0.name, $0.statistics) }
     }
 
+    /// The names of the controllers that wait for a cache, by its resource.
+    var waits: [String: Set<String>] {
+        var waits: [String: Set<String>] = [:]
+        for loop in loops {
+            for resource in loop.awaitedResources { waits[resource.groupResource, default: []].insert(loop.name) }
+        }
+        for resource in garbageLoop.isActive ? collector.awaitedResources : [] {
+            waits[resource.groupResource, default: []].insert(garbageLoop.name)
+        }
+        return waits
+    }
+
     /// Registers the cache handlers that enqueue keys when objects change.
     func registerHandlers() {
         for area in areas { area.registerHandlers() }
@@ -67,8 +79,7 @@ final class Controllers: Sendable {
 
     func deactivate() { for loop in loops + [garbageLoop] { loop.deactivate() } }
 
-    /// The garbage collector starts once its graph holds every object, which may take longer than filling the other
-    /// caches.
+    /// The garbage collector starts once its graph is filled, which may take longer than filling the other caches.
     /// `isCurrent` says whether the leader's term still lasts.
     func activateGarbageCollector(_ leader: ActingLeader, _ isCurrent: @Sendable () -> Bool) async {
         guard needsOwnerGraph else { return }

@@ -39,6 +39,11 @@ struct LeaderTaskFactory {
     func all() throws -> [any LeaderTask] {
         let scheduler = makeScheduler()
         controllers.consult({ scheduler.choice(forCopyOf: $0) }, spare: { scheduler.spare(for: $0, isNamed: $1) })
+        cacheStatus.follow { [controllers] in
+            scheduler.awaitedResources.reduce(into: controllers.waits) {
+                $0[$1.groupResource, default: []].insert("scheduler")
+            }
+        }
         return try LeaderTaskName.allCases.compactMap { name in
             if configuration.isInSafeMode && name != .bootstrap && name != .encryption { return nil }
             if configuration.standIn != nil && !Self.tasksOfStandIn.contains(name) { return nil }

@@ -209,6 +209,9 @@ struct MasterService: HTTPService {
         if replica.view().get(Key(ClusterConfig.key)) != nil { status[ClusterConfig.statusField] = true }
         status[HistoryTask.statusField] = history.report
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
+        for (resource, loops) in cacheStatus.waits.sorted(by: { $0.key < $1.key }) {
+            status[MasterReport.waitsField, resource] = .array(loops.sorted().map { .string($0) })
+        }
         status["loops"] = .array(
             monitor.troubles.map {
                 [

@@ -13,7 +13,9 @@ struct DeviceInformers: Sendable {
         slices = Informer(client, InformerScope(.resourceSlices)) { DeviceSlice($0) }
     }
 
-    var caches: [any InformerCache] { [claims, classes, slices] }
+    var caches: [(resource: GroupVersionResource, copy: any InformerCache)] {
+        [(.resourceClaims, claims), (.deviceClasses, classes), (.resourceSlices, slices)]
+    }
 
     func start() {
         classes.start()

@@ -88,12 +88,23 @@ package final class SchedulerLoop: Sendable {
         pods.start()
     }
 
-    private var caches: [any InformerCache] {
-        [nodes, namespaces, budgets, services, pods] + storage.caches + devices.caches
+    private var caches: [(resource: GroupVersionResource, copy: any InformerCache)] {
+        let own: [(resource: GroupVersionResource, copy: any InformerCache)] = [
+            (.nodes, nodes), (.namespaces, namespaces), (.podDisruptionBudgets, budgets), (.services, services),
+            (.pods, pods)
+        ]
+        return own + storage.caches + devices.caches
+    }
+
+    /// While this master leads and cannot schedule yet, the resources of the caches that are furthest behind.
+    package var awaitedResources: [GroupVersionResource] {
+        guard state.withLock({ $0.task != nil && $0.client == nil }) else { return [] }
+        let revisions: [UInt64] = caches.map { UInt64($0.copy.resourceVersion) ?? 0 }
+        return zip(caches, revisions).filter { $1 == revisions.min() }.map(\.0.resource)
     }
 
     /// Returns once the caches are filled, or the loop was stopped.
-    package func waitForCaches() async { for cache in caches { await cache.waitForSync() } }
+    package func waitForCaches() async { for cache in caches { await cache.copy.waitForSync() } }
 
     /// The node that another pod like this one would get without a preemption; nil if there is none.
     package func choice(forCopyOf pod: JSON) -> String? {
@@ -163,7 +174,7 @@ package final class SchedulerLoop: Sendable {
 
     /// Waits until the caches are up to date, enables scheduling, and renews the Lease until it is cancelled.
     private func runAsLeader(_ client: any ObjectClient, _ lease: LeaderLease, _ term: Int) async {
-        await client.bringUpToDate(caches)
+        await client.bringUpToDate(caches.map(\.copy))
         state.withLock { state in
             guard state.term == term else { return }
             state.client = client

@@ -20,7 +20,12 @@ struct StorageInformers: Sendable {
         drivers = Informer(client, InformerScope(.csiDrivers)) { $0["spec", "storageCapacity"]?.bool ?? false }
     }
 
-    var caches: [any InformerCache] { [claims, volumes, classes, limits, capacities, drivers] }
+    var caches: [(resource: GroupVersionResource, copy: any InformerCache)] {
+        [
+            (.persistentVolumeClaims, claims), (.persistentVolumes, volumes), (.storageClasses, classes),
+            (.csiNodes, limits), (.csiStorageCapacities, capacities), (.csiDrivers, drivers)
+        ]
+    }
 
     func start() {
         claims.start()

@@ -1,10 +1,19 @@
-// A client whose watch of pods is late, as it is on a busy machine. Everything else goes straight to the API server.
+// A client whose watch of pods is late, as it is on a busy machine. Some of its lists may fail.
 import API
 import APIServer
+import Synchronization
+
+/// The resources whose lists fail, as when their values cannot be decrypted or converted.
+final class BrokenLists: Sendable {
+    let resources: Mutex<Set<GroupVersionResource>>
+
+    init(_ resources: Set<GroupVersionResource> = []) { self.resources = Mutex(resources) }
+}
 
 struct LaggingClient: ObjectClient {
     let base: InProcessClient
     let lag: Duration
+    var broken = BrokenLists()
 
     func watch(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
@@ -44,7 +53,10 @@ struct LaggingClient: ObjectClient {
 
     func list(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
-    ) async throws(StatusError) -> ObjectList { try await base.list(resource, namespace: namespace, options) }
+    ) async throws(StatusError) -> ObjectList {
+        if broken.resources.withLock({ $0.contains(resource) }) { throw Status.internalError("broken") }
+        return try await base.list(resource, namespace: namespace, options)
+    }
 
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON

@@ -23,8 +23,10 @@ private func workload(_ apiVersion: String, _ kind: String, _ name: String, _ co
 
 @Suite(.serialized, .timeLimit(.minutes(3)))
 struct LeadershipTests {
-    private func withCluster(lag: Duration, _ body: (LoopsCluster) async throws -> Void) async throws {
-        let cluster = try await LoopsCluster(lag: lag)
+    private func withCluster(
+        lag: Duration, broken: BrokenLists = BrokenLists(), _ body: (LoopsCluster) async throws -> Void
+    ) async throws {
+        let cluster = try await LoopsCluster(lag: lag, broken: broken)
         do {
             try await cluster.join("w1")
             try await body(cluster)
@@ -72,8 +74,47 @@ struct LeadershipTests {
         }
     }
 
-    @Test func `a new leader whose caches are late creates no pod twice`() async throws {
-        try await withCluster(lag: .seconds(1)) { cluster in
+    @Test func `a kind that cannot be listed holds only the controllers that read it`() async throws {
+        let broken = BrokenLists([.pods])
+        try await withCluster(lag: .zero, broken: broken) { cluster in
+            _ = try await cluster.make(.pods, pod("orphan", labels: ["app": "set"]).withoutIdentity)
+            _ = try await cluster.make(.replicaSets, workload("apps/v1", "ReplicaSet", "set", ["replicas": 2]))
+            try await cluster.until("the wait is known") {
+                cluster.controllers.waits["pods"]?.contains("replicaset-controller") == true
+            }
+            #expect(cluster.controllers.waits.keys.sorted() == ["pods"])
+            #expect(cluster.controllers.waits["pods"]?.contains("service-account-controller") == false)
+            #expect(try await cluster.pods().map(\.name) == ["orphan"])
+            broken.resources.withLock { $0 = [] }
+            try await cluster.until("the set has adopted one pod and made another") {
+                let set = try await cluster.client.get(.replicaSets, namespace: "default", name: "set")
+                return set["status", "replicas"]?.int == 2 && cluster.controllers.waits.isEmpty
+            }
+            #expect(try await cluster.pods().count == 2)
+        }
+    }
+
+    @Test func `the garbage collector works beside a kind that cannot be listed`() async throws {
+        let broken = BrokenLists([GroupVersionResource("", "v1", "podtemplates")])
+        try await withCluster(lag: .zero, broken: broken) { cluster in
+            let owner: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "gone"]
+            let map: JSON = [
+                "apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "left", "ownerReferences": [owner]]
+            ]
+            _ = try await cluster.make(.configMaps, map)
+            try await cluster.until("the dependent is collected") {
+                let maps = try await cluster.client.list(.configMaps, namespace: "default", ListOptions()).items
+                return !maps.contains { $0.name == "left" }
+            }
+            #expect(cluster.controllers.waits == ["podtemplates": ["garbage-collector-controller"]])
+            broken.resources.withLock { $0 = [] }
+            try await cluster.until("the wait ends") { cluster.controllers.waits.isEmpty }
+        }
+    }
+
+    /// With the longer lag, the loops start while the cache of pods is behind.
+    @Test(arguments: [1, 4]) func `a new leader whose caches are late creates no pod twice`(lag: Int) async throws {
+        try await withCluster(lag: .seconds(lag)) { cluster in
             let client = cluster.client
             let start = try await client.list(.pods, namespace: "default", ListOptions()).resourceVersion
             let events = try await client.watch(

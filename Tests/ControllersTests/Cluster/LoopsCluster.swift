@@ -35,7 +35,7 @@ final class LoopsCluster: Sendable {
     init(
         podRange: String = "10.244.0.0/16", graceMilliseconds: Int64 = 60_000, lag: Duration = .zero,
         authority: Controllers.CertificateAuthority? = nil, cloud: (any CloudProvider)? = nil,
-        profiles: SchedulerConfiguration = SchedulerConfiguration()
+        profiles: SchedulerConfiguration = SchedulerConfiguration(), broken: BrokenLists = BrokenLists()
     ) async throws {
         directory = NSTemporaryDirectory() + "tern-loops-\(UInt32.random(in: 0...UInt32.max))"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -65,7 +65,7 @@ final class LoopsCluster: Sendable {
         options.podRanges = podRange.split(separator: ",").compactMap { PodRange(String($0)) }
         options.nodeLifecycle.gracePeriodMilliseconds = graceMilliseconds
         options.nodeLifecycle.monitorPeriodMilliseconds = 200
-        controllers = ControllerGroup(client: LaggingClient(base: client, lag: lag), options: options)
+        controllers = ControllerGroup(client: LaggingClient(base: client, lag: lag, broken: broken), options: options)
         var scheduling = SchedulerOptions(identity: "m1")
         scheduling.configuration = profiles
         scheduler = SchedulerLoop(client: client, options: scheduling)

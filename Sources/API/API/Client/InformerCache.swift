@@ -14,25 +14,21 @@ extension Informer: InformerCache {}
 
 /// Limits of `ObjectClient.bringUpToDate`.
 private enum CatchUpLimits {
-    /// The longest wait. After it the loops start with their caches as they are: one informer that cannot follow its
-    /// collection must not block all loops for ever.
-    static let timeoutSeconds: Int64 = 60
     /// The interval at which bookmarks are requested again, because a watch that started later missed the last one.
     static let bookmarkIntervalMilliseconds: Int64 = 500
     static let pollIntervalMilliseconds: Int64 = 5
 }
 
 extension ObjectClient {
-    /// Returns when the caches show everything that was written before the call. Returns early when the task is
-    /// cancelled.
+    /// Returns when the caches show everything that was written before the call, however long that takes. Returns
+    /// early when the task is cancelled.
     package func bringUpToDate(_ caches: [any InformerCache]) async {
         LoopMonitor.beginRequest()
         defer { LoopMonitor.endRequest() }
         for cache in caches { await cache.waitForSync() }
-        let deadline = ContinuousClock.now + .seconds(CatchUpLimits.timeoutSeconds)
         // The store's revision at the first successful read. Later reads only trigger new bookmarks.
         var targetRevision: UInt64?
-        while !Task.isCancelled, ContinuousClock.now < deadline {
+        while !Task.isCancelled {
             do throws(StatusError) {
                 // `requestBookmarks` returns the store's revision. The bookmarks advance the caches to it, even those
                 // whose collection has not changed.

@@ -57,8 +57,10 @@ private struct CloudRound {
     func run(_ assigned: Locked<[String: [String]]>) async -> ReconcileResult {
         var total = ReconcileResult()
         let nodes = caches.nodes.all
+        guard leader.mayAct else { return total }
         for node in nodes { total.merge(await syncNode(node)) }
         let services = caches.services.all.filter(CloudPlan.mayHaveLoadBalancer)
+        guard leader.mayAct else { return total }
         // `seen` has the addresses in each Service's status. `taken` adds those that are assigned but not visible yet.
         let seen = Dictionary(services.map { ($0.key, CloudPlan.addresses(of: $0)) }, uniquingKeysWith: { $1 })
         var taken = CloudPlan.taken(seen: seen, given: assigned.withLock { $0 })

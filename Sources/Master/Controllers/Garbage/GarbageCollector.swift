@@ -51,6 +51,9 @@ package final class GarbageCollector: Sendable {
 
     func waitForSync() async { await sources.waitForSync() }
 
+    /// The objects of these resources are not collected, and foreground and orphan deletions wait for them.
+    var awaitedResources: [GroupVersionResource] { sources.late }
+
     /// The UIDs to enqueue when leadership begins: all objects that may need an action.
     var keys: [String] { graph.withLock { $0.unsettled } }
 

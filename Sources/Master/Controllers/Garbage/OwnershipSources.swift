@@ -8,7 +8,16 @@ final class OwnershipSources: Sendable {
     struct Source: Sendable {
         var served: ServedResource
         var informer: Informer<Ownership>
+        let startedAt: Int64 = MonotonicClock.milliseconds
+
+        /// Whether the collector no longer waits for its first list.
+        var isOld: Bool { MonotonicClock.milliseconds - startedAt > OwnershipSources.patienceMilliseconds }
     }
+
+    /// So long the collector waits for the first list of a kind. It is safe without, but then asks the API server for
+    /// each owner of that kind.
+    private static let patienceMilliseconds: Int64 = 10_000
+
     enum Report: Sendable {
         case change(InformerChange<Ownership>)
         /// The object's resource is no longer served in this version. The object may still exist.
@@ -36,13 +45,18 @@ final class OwnershipSources: Sendable {
         self.handler = handler
     }
 
-    /// Starts the informers. For each kind that becomes served later, calls `onNewResource` once its informer has
-    /// synced.
+    /// Starts the informers. For each kind that becomes served later, or whose first list is late, calls
+    /// `onNewResource` once its informer has synced.
     func start(onNewResource: @escaping @Sendable (ServedResource) -> Void) {
         // One task follows the changes, so that an older list never replaces a newer one.
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         served.onChange { signal.yield() }
-        _ = syncInformers()
+        for source in syncInformers() {
+            Task {
+                await source.informer.waitForSync()
+                if source.isOld { onNewResource(source.served) }
+            }
+        }
         let task = Task { [weak self] in
             for await _ in changes {
                 for source in self?.syncInformers() ?? [] {
@@ -117,7 +131,17 @@ final class OwnershipSources: Sendable {
 
     var all: [Source] { state.withLock { $0.sources.values.sorted { $0.served.kind.kind < $1.served.kind.kind } } }
 
-    func waitForSync() async { for source in all { await source.informer.waitForSync() } }
+    /// Returns once each kind has its first list or is late, or the task is cancelled.
+    func waitForSync() async {
+        for source in all {
+            while !source.informer.hasSynced, !source.isOld {
+                do { try await Task.sleep(for: .milliseconds(20)) } catch { return }
+            }
+        }
+    }
+
+    /// The resources whose first list is late, as that of a custom resource whose conversion fails.
+    var late: [GroupVersionResource] { all.filter { !$0.informer.hasSynced && $0.isOld }.map(\.served.resource) }
 
     /// The resource of a kind, in whatever version is served.
     func resource(of kind: GroupVersionKind) -> ServedResource? {

@@ -48,11 +48,18 @@ package struct ActingLeader: Sendable {
         client: any ObjectClient, recorder: EventRecorder, component: String, now: @escaping @Sendable () -> Int64,
         measure: @escaping @Sendable (MetricObservation) -> Void = { _ in }
     ) {
-        self.client = client
+        self.client = client as? GatedClient ?? GatedClient(base: client)
         self.recorder = recorder
         self.component = component
         self.now = now
         self.measure = measure
+    }
+
+    /// False once the calling attempt has read a cache that has not caught up. Its writes are refused by themselves,
+    /// so only an effect outside the store needs to ask.
+    var mayAct: Bool {
+        do throws(StatusError) { try StaleReads.requireNone() } catch { return false }
+        return true
     }
 
     /// A copy whose events name this controller as their source.
@@ -101,6 +108,10 @@ package struct ActingLeader: Sendable {
 
     /// Carries out one change. `versions` is explained at `write`.
     private func perform(_ change: Change, _ versions: inout [String: JSON]) async -> ReconcileResult {
+        // Events and measurements do not pass the client at once.
+        do throws(StatusError) { try StaleReads.requireNone() } catch {
+            return ReconcileResult(failures: [.init(change: change, error: error)])
+        }
         switch change {
         case .event(let event):
             recorder.record(
@@ -132,13 +143,12 @@ package struct ActingLeader: Sendable {
     /// Waits until every earlier write of this leader has its final outcome and the caches show it. It does so by
     /// renewing the controllers' Lease: the log is ordered, so that write succeeds only after all earlier ones. A read
     /// would not do, because it does not wait for uncommitted entries.
-    /// `copies` are the caches that must catch up.
-    func waitForPendingWrites(_ copies: [any InformerCache]) async {
+    func waitForPendingWrites(_ gates: CacheGates) async {
         while true {
             let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
             let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")
             let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
-            guard let failure else { return await client.bringUpToDate(copies) }
+            guard let failure else { return await gates.catchUp() }
             // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
             guard failure.isOutcomeUnknown else { return }
         }

@@ -14,7 +14,8 @@ package enum ExpectedWrite: Sendable, Hashable {
 
 /// The unobserved writes for each queue key. The loop does the checking against the caches.
 package struct Expectations: Sendable {
-    /// After this time the loop no longer waits for the writes, and plans with the objects that the caches show.
+    /// A cache of some objects of a kind may never show a write. So after this time the loop no longer waits for the
+    /// writes themselves, but for the caches to reach the store's revision.
     static let millisecondsMax: Int64 = 60_000
 
     private struct Pending: Sendable {
@@ -35,6 +36,10 @@ package struct Expectations: Sendable {
         if waiting.since &+ Self.millisecondsMax >= now { return waiting.writes }
         pending[key] = nil
         return []
+    }
+
+    func isOverdue(_ key: String, now: Int64) -> Bool {
+        pending[key].map { $0.since &+ Self.millisecondsMax < now } ?? false
     }
 
     /// Clears a key's expectations once the caches show all its writes.

@@ -12,6 +12,7 @@ package protocol AnyIndexedCache: Sendable {
     var revision: UInt64 { get }
     /// The informer, as `ObjectClient.bringUpToDate` takes it.
     var copy: any InformerCache { get }
+    var gate: CacheGate { get }
     /// Whether the cache has an object with this name and UID that is not being deleted.
     func containsLiveObject(_ target: Target) -> Bool
     func start()
@@ -33,6 +34,7 @@ final class CacheRegistry {
 /// for each object.
 package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
     package let resource: GroupVersionResource
+    package let gate: CacheGate
     private let informer: Informer<Value>
     private let identity: @Sendable (Value) -> (uid: String, isBeingDeleted: Bool)
 
@@ -46,7 +48,14 @@ package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
         resource = scope.resource
         self.identity = identity
         informer = Informer(registry.client, scope, transform: transform, indexes: indexes)
+        gate = CacheGate(resource, informer)
         registry.add(self)
+    }
+
+    /// The informer, for every read on which a controller may act.
+    private var content: Informer<Value> {
+        gate.noteRead()
+        return informer
     }
 
     /// Registers a handler that receives the key, the old value and the new value. The old value is nil for an
@@ -61,18 +70,18 @@ package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
         }
     }
 
-    package func get(_ key: String) -> Value? { informer.get(key) }
-    var count: Int { informer.count }
-    package var isEmpty: Bool { informer.count == 0 }
-    package var keys: [String] { informer.keys }
+    package func get(_ key: String) -> Value? { content.get(key) }
+    var count: Int { content.count }
+    package var isEmpty: Bool { content.count == 0 }
+    package var keys: [String] { content.keys }
     /// All values, ordered by key.
-    package var all: [Value] { informer.all }
+    package var all: [Value] { content.all }
     /// The wanted values, ordered by key. `isWanted` must not use any cache.
-    func all(where isWanted: (Value) -> Bool) -> [Value] { informer.all(where: isWanted) }
+    func all(where isWanted: (Value) -> Bool) -> [Value] { content.all(where: isWanted) }
     /// The values under an index entry, ordered by key.
-    package func values(_ entry: String) -> [Value] { informer.values(entry) }
+    package func values(_ entry: String) -> [Value] { content.values(entry) }
     /// The values under whichever of the index entries has the fewest values.
-    func values(underShortestOf entries: [String]) -> [Value] { informer.values(underShortestOf: entries) }
+    func values(underShortestOf entries: [String]) -> [Value] { content.values(underShortestOf: entries) }
 
     /// The objects that `owner` controls, and the orphans in its namespace that it might adopt.
     package func ownedOrAdoptable(by owner: JSON) -> [Value] {

@@ -81,10 +81,12 @@ struct NamespaceLoops: ControllerArea {
     }
 
     private static func tokens(_ setup: ControllerSetup) -> Loop {
-        let caches = setup.caches
+        let (caches, masters) = (setup.caches, setup.options.masters)
         return Loop("token-cleaner", setup, width: 1, seed: { caches.bootstrapTokens.keys }) { key, leader in
             guard let token = caches.bootstrapTokens.get(key) else { return ReconcileResult() }
-            return await leader.perform(TokenCleaner.changes(token, now: leader.now()))
+            // A member has no name until it has started.
+            let count: Int = masters().count { !$0.isEmpty }
+            return await leader.perform(TokenCleaner.changes(token, masterCount: count, now: leader.now()))
         }
     }
 

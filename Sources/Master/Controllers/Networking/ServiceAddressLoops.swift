@@ -16,7 +16,7 @@ struct ServiceAddressLoops: ControllerArea {
         self.caches = caches
         ranges = Loop("service-cidr-controller", setup, width: 1, seed: { caches.serviceRanges.keys }) { key, leader in
             guard let object = caches.serviceRanges.get(key) else { return ReconcileResult() }
-            let addresses = object.isBeingDeleted ? await Self.addressesInUse(caches, leader) : []
+            let addresses = object.isBeingDeleted ? await Self.addressesInUse(caches) : []
             return await leader.perform(
                 ServiceRangePlan.changes(
                     object, others: caches.serviceRanges.all, addresses: addresses, now: leader.now()))
@@ -33,8 +33,8 @@ struct ServiceAddressLoops: ControllerArea {
 
     /// Returns the addresses of all Services, after bringing the caches up to date: an address may have been allocated
     /// just before the ServiceCIDR's deletion began.
-    private static func addressesInUse(_ caches: Caches, _ leader: ActingLeader) async -> [IPAddress] {
-        await leader.client.bringUpToDate([caches.services.copy, caches.serviceAddresses.copy])
+    private static func addressesInUse(_ caches: Caches) async -> [IPAddress] {
+        await caches.gates.catchUp()
         let objects = caches.serviceAddresses.all.filter(\.isAllocated).map(\.target.name)
         return (objects + caches.services.all.flatMap { ServiceAddress.all(of: $0) }).compactMap { IPAddress($0) }
     }

@@ -54,6 +54,7 @@ package final class Caches: Sendable {
     package let serviceAddresses: IndexedCache<AddressView>
     /// The ConfigMaps that hold each node's compiled NetworkPolicy rules.
     let podFirewalls: IndexedCache<JSON>
+    let gates: CacheGates
     private let all: [any AnyIndexedCache]
     private let byResource: [GroupVersionResource: any AnyIndexedCache]
 
@@ -120,6 +121,7 @@ package final class Caches: Sendable {
             registry, InformerScope(.customResourceDefinitions), transform: { DefinitionView($0) },
             identity: { ($0.target.uid, $0.isBeingDeleted) }, indexes: { ["group:\($0.group)"] })
         all = registry.all
+        gates = CacheGates(client, all.map(\.gate))
         byResource = Dictionary(all.map { ($0.resource, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
@@ -134,9 +136,14 @@ package final class Caches: Sendable {
     }
 
     func start() { for cache in all { cache.start() } }
-    func stop() { for cache in all { cache.stop() } }
-    /// The informers of all caches, as `ObjectClient.bringUpToDate` takes them.
-    var copies: [any InformerCache] { all.map(\.copy) }
+
+    func stop() {
+        gates.stop()
+        for cache in all { cache.stop() }
+    }
+
+    /// Returns once all caches have their first lists, or were stopped.
+    func waitForSync() async { for cache in all { await cache.copy.waitForSync() } }
 
     /// Whether an expected write is visible in the cache. Always true for kinds without a complete cache.
     func isMet(_ expectation: ExpectedWrite) -> Bool {

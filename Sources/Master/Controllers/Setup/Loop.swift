@@ -17,6 +17,8 @@ package final class Loop: Sendable {
         var leader: ActingLeader?
         /// Incremented at each leadership change. Results and timers of an earlier term are ignored.
         var term = 0
+        /// The closed gates of caches that the loop has read. It takes no key until they are open.
+        var awaited: [CacheGate] = []
         var timers: KeyTimers = KeyTimers()
         /// Queue metrics across all terms.
         var statistics = WorkQueueStatistics()
@@ -57,7 +59,11 @@ package final class Loop: Sendable {
         initialKeys = seed
         self.work = work
         setup.add(self)
+        caches.gates.onOpen { [weak self] in self?.resume() }
     }
+
+    /// The resources whose caches the loop waits for.
+    var awaitedResources: [GroupVersionResource] { state.withLock { $0.awaited.filter(\.isClosed).map(\.resource) } }
 
     /// The current statistics of the work queue.
     var statistics: WorkQueueStatistics {
@@ -90,12 +96,43 @@ package final class Loop: Sendable {
             return state.term
         }
         // List the keys only after activation. Changes enqueue their own keys from now on, so no object is missed.
-        let keys = initialKeys()
+        enqueueAll(term)
+    }
+
+    private func enqueueAll(_ term: Int) {
+        let keys: [String] = allKeys(term)
         state.withLock { state in
             guard state.term == term else { return }
             for key in keys { state.add(key) }
             startWorkers(&state)
         }
+    }
+
+    private func allKeys(_ term: Int) -> [String] {
+        let reads: StaleReads = StaleReads()
+        defer { wait(for: reads.end(), term) }
+        return StaleReads.$current.withValue(reads) { initialKeys() }
+    }
+
+    private func wait(for gates: [CacheGate], _ term: Int) {
+        guard !gates.isEmpty else { return }
+        state.withLock { state in
+            guard state.term == term else { return }
+            for gate in gates where !state.awaited.contains(where: { $0 === gate }) { state.awaited.append(gate) }
+        }
+        // The gates may have opened since they were read.
+        resume()
+    }
+
+    /// Goes on if all awaited gates are open. What the loop has noted from the stale caches is reset with its keys, as
+    /// for a new leader.
+    private func resume() {
+        let term: Int? = state.withLock { state in
+            guard !state.awaited.isEmpty, !state.awaited.contains(where: \.isClosed) else { return nil }
+            state.awaited = []
+            return state.term
+        }
+        if let term { enqueueAll(term) }
     }
 
     package func deactivate() {
@@ -104,7 +141,7 @@ package final class Loop: Sendable {
 
     /// Starts a task for each queued key, up to the limit. The caller holds the lock.
     private func startWorkers(_ state: inout State) {
-        guard let leader = state.leader else { return }
+        guard let leader = state.leader, state.awaited.isEmpty else { return }
         let term = state.term
         while state.queue.runningCount < workersMax, let key = state.take() {
             // Each task priority has threads of its own. On those of the informers and the scheduler, every step of a
@@ -115,8 +152,10 @@ package final class Loop: Sendable {
 
     /// Reconciles a key, unless the caches do not show its earlier writes yet: then the key is retried in 5 ms.
     private func handle(_ key: String, _ leader: ActingLeader, _ term: Int) async {
+        let now: Int64 = MonotonicClock.milliseconds
+        if state.withLock({ $0.expectations.isOverdue(key, now: now) }) { await caches.gates.catchUp() }
         let expectedWrites = state.withLock {
-            $0.term == term ? $0.expectations.unobservedWrites(for: key, now: MonotonicClock.milliseconds) : nil
+            $0.term == term ? $0.expectations.unobservedWrites(for: key, now: now) : nil
         }
         guard let expectedWrites else { return }
         // Check the caches without holding the loop's lock, to avoid a deadlock: cache handlers take that lock while
@@ -126,9 +165,16 @@ package final class Loop: Sendable {
         }
         state.withLock { if $0.term == term { $0.expectations.clear(for: key) } }
         let item: LoopMonitor.Item = LoopMonitor.Item(loop: name, key: key)
-        let result: ReconcileResult = await monitor.runAsync(item) { await work(key, leader) } ?? .retryInOneSecond
+        let reads: StaleReads = StaleReads()
+        let attempt: ReconcileResult? = await StaleReads.$current.withValue(reads) {
+            await monitor.runAsync(item) { await work(key, leader) }
+        }
+        var result: ReconcileResult = attempt ?? .retryInOneSecond
+        let closedGates: [CacheGate] = reads.end()
         // The write may still commit. A plan that does not see it could create or delete a second pod.
-        if result.failures.contains(where: \.isOutcomeUnknown) { await leader.waitForPendingWrites(caches.copies) }
+        if result.failures.contains(where: \.isOutcomeUnknown) { await leader.waitForPendingWrites(caches.gates) }
+        if !closedGates.isEmpty { result = ReconcileResult(written: result.written, requeueAfter: 0) }
+        wait(for: closedGates, term)
         finish(key, result, term)
         sweepTimers(term)
     }
@@ -136,7 +182,7 @@ package final class Loop: Sendable {
     private func sweepTimers(_ term: Int) {
         let now: Int64 = MonotonicClock.milliseconds
         guard state.withLock({ $0.term == term && $0.timers.beginSweep(now: now) }) else { return }
-        let existing: Set<String> = Set(initialKeys())
+        let existing: Set<String> = Set(allKeys(term))
         state.withLock { state in
             guard state.term == term else { return }
             for key in state.timers.sweep(existing: existing) { state.add(key) }

@@ -8,8 +8,19 @@ package final class CacheStatus: Sendable {
     /// The member of `/tern/status` that shows it.
     package static let field = "hasFilledCaches"
     private let filled = Atomic<Bool>(false)
+    private let findWaits: Mutex<Waits> = Mutex(Waits())
+
+    private struct Waits {
+        var find: @Sendable () -> [String: Set<String>] = { [:] }
+    }
 
     package init() {}
+
+    /// The names of the loops that wait for a cache, by its resource.
+    package var waits: [String: Set<String>] { findWaits.withLock { $0 }.find() }
+    package func follow(waits: @escaping @Sendable () -> [String: Set<String>]) {
+        findWaits.withLock { $0.find = waits }
+    }
 
     package var isFilled: Bool { filled.load(ordering: .acquiring) }
     package func markFilled() { filled.store(true, ordering: .releasing) }
