@@ -9,7 +9,8 @@ import Testing
 
 /// Keys for tests: `key1` and so on, each with a secret of its own.
 private func ring(
-    _ resources: String, _ keys: [String], provider: String = "secretbox", encrypts: Bool = true
+    _ resources: String, _ keys: [String], provider: String = "secretbox", encrypts: Bool = true,
+    missing: Set<String> = []
 ) throws -> KeyRing {
     let list = keys.map { name in
         let secret = Base64.encode(Array((name + String(repeating: "-", count: 32)).utf8.prefix(32)))
@@ -21,7 +22,9 @@ private func ring(
         kind: EncryptionConfiguration
         resources: [{resources: \(resources), providers: [\(providers.joined(separator: ", "))]}]
         """
-    return KeyRing(try EncryptionConfiguration(text: Array(text.utf8), file: "test"))
+    return KeyRing(
+        try EncryptionConfiguration(text: Array(text.utf8), file: "test"), missingKeys: missing,
+        hasEncryptedValues: { _ in false })
 }
 
 @Suite(.serialized) struct EncryptedStoreTests {
@@ -227,9 +230,24 @@ private func ring(
         await server.stop()
     }
 
-    @Test func `no value is encrypted while a member may not read it`() async throws {
+    @Test(arguments: [true, false])
+    func `a Secret is refused while a master may not read it`(lacksKey: Bool) async throws {
+        let keys = try ring("[secrets]", ["key1"])
         let server = try await TestServer(
-            store: { $0.versionWanted = EntryFormat.compressedValues }, keys: try ring("[secrets]", ["key1"]))
+            store: { if !lacksKey { $0.versionWanted = EntryFormat.compressedValues } },
+            keys: lacksKey ? try ring("[secrets]", ["key1"], missing: keys.fingerprints) : keys)
+        let answer = try server.json("POST", Self.secrets, body: Self.secret("a", "a"))
+        #expect(answer.status == 503 && answer.body["message"]?.string?.contains("must be stored encrypted") == true)
+        #expect(Self.stored(server, "a") == "")
+        await server.stop()
+    }
+
+    @Test func `a cluster with plain Secrets stores further ones while it turns encryption on`() async throws {
+        let server = try await TestServer(
+            store: { $0.versionWanted = EntryFormat.compressedValues },
+            keys: try ring("[secrets]", ["key1"], encrypts: false))
+        #expect(try server.json("POST", Self.secrets, body: Self.secret("old", "a")).status == 201)
+        server.encrypted?.use(try ring("[secrets]", ["key1"]))
         #expect(try server.json("POST", Self.secrets, body: Self.secret("a", "a")).status == 201)
         #expect(!Self.stored(server, "a").hasPrefix("k8s"))
         let before = server.replica.view().get(Self.key("a"))?.modRevision

@@ -1,6 +1,6 @@
 // Wraps the replicated store with encryption at rest. The master encrypts a value before proposing it, so all members
 // store the same bytes, and the log, state, snapshots and backups contain no plaintext. Reads and watches decrypt with
-// keys in memory. Nothing is encrypted until every member supports encrypted values.
+// keys in memory. Nothing is encrypted until every master can read it, and until then such a write is refused.
 import API
 import KVCore
 import KVReplica
@@ -8,13 +8,10 @@ import Raft
 import Synchronization
 
 package final class EncryptedStore: ReplicatedStore {
-    /// How long the first encrypted writes of a new cluster wait until all members support encrypted values, which
-    /// takes a second or two. Without the wait, plaintext would enter the log. The wait happens only once: if it times
-    /// out, for example because of an older master, later writes do not wait.
+    /// How long a write waits until every master can read it. In a new cluster that takes a second or two.
     private static let agreementSecondsMax = 5
     private let store: any ReplicatedStore
     private let ring: Mutex<KeyRing>
-    private let hasWaited = Atomic<Bool>(false)
 
     package init(_ store: any ReplicatedStore, _ ring: KeyRing) {
         self.store = store
@@ -46,10 +43,10 @@ package final class EncryptedStore: ReplicatedStore {
     /// Returns the transaction with the values of its puts encrypted. Callers do this before `propose`.
     package func sealed(_ txn: Txn) async throws(StatusError) -> Txn {
         let keys = keys
-        guard txn.success.contains(where: { Self.key(of: $0).flatMap { keys.writer(for: $0) } != nil }) else {
+        guard txn.success.contains(where: { Self.key(of: $0).flatMap { keys.encryptedPrefix(of: $0) } != nil }) else {
             return txn
         }
-        await waitForAgreement()
+        await waitForAgreement(txn.success.compactMap(Self.key))
         var sealed = txn
         for (index, op) in txn.success.enumerated() {
             guard case .put(var request) = op else { continue }
@@ -63,21 +60,44 @@ package final class EncryptedStore: ReplicatedStore {
         if case .put(let request) = op { request.key } else { nil }
     }
 
-    /// Encrypts one value. It stays unencrypted until all members can read encrypted values.
+    /// Encrypts one value. Throws if it must be encrypted and another master could not read it.
     package func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8] {
-        guard store.view().allowsEncryptedValues else { return value }
-        do throws(EncryptionError) { return try keys.sealed(value, at: key) } catch {
-            throw Status.internalError("\(error)")
+        let keys: KeyRing = keys
+        switch form(at: key, keys) {
+        case .plain: return value
+        case .encrypted:
+            do throws(EncryptionError) { return try keys.sealed(value, at: key) } catch {
+                throw Status.internalError("\(error)")
+            }
+        case .refused:
+            throw Status.serviceUnavailable(
+                "this object must be stored encrypted, and not every master has reported that it has the key: start "
+                    + "or remove a master that is down, and give all masters the same encryption configuration")
         }
     }
 
-    private func waitForAgreement() async {
-        if hasWaited.load(ordering: .relaxed) { return }
+    private enum Form { case plain, encrypted, refused }
+
+    /// How a new value is stored now.
+    private func form(at key: Key, _ keys: KeyRing) -> Form {
+        guard let prefix = keys.encryptedPrefix(of: key) else { return .plain }
+        let view: KVView = store.view()
+        if view.allowsEncryptedValues, keys.writer(for: key) != nil { return .encrypted }
+        // A cluster that has plain values of this kind is only turning encryption on, and goes on working meanwhile.
+        var form: Form = .refused
+        view.forEachStored(.prefix(Key(prefix))) { record in
+            guard keys.encryptedPrefix(of: record.key) == prefix else { return true }
+            if !record.isEncrypted { form = .plain }
+            return false
+        }
+        return form
+    }
+
+    private func waitForAgreement(_ written: [Key]) async {
         let deadline = ContinuousClock.now + .seconds(Self.agreementSecondsMax)
-        while !store.view().allowsEncryptedValues, .now < deadline {
+        while written.contains(where: { form(at: $0, keys) == .refused }), .now < deadline {
             do { try await Task.sleep(for: .milliseconds(10)) } catch { return }
         }
-        hasWaited.store(true, ordering: .relaxed)
     }
 
     // MARK: - Forwarded unchanged

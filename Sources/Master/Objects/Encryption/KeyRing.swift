@@ -10,6 +10,8 @@ package final class KeyRing: ValueOpener {
         var prefix: [UInt8]
         /// Encrypts the values under this prefix; nil if they are stored unencrypted.
         var writer: (any ValueSealer)?
+        /// Whether the configuration demands encryption. `writer` is still nil while other masters lack the keys.
+        var demandsEncryption: Bool
     }
     /// The rules, the most specific one first.
     private let rules: [Rule]
@@ -42,7 +44,7 @@ package final class KeyRing: ValueOpener {
                 let writers = Self.writers(providers)
                 var writer = writers.first { !missingKeys.contains($0.fingerprint) }
                 if writer == nil, hasEncryptedValues(prefix) { writer = writers.first }
-                rules.append(Rule(prefix: prefix, writer: writer))
+                rules.append(Rule(prefix: prefix, writer: writer, demandsEncryption: !writers.isEmpty))
             }
         }
         self.rules = rules.sorted { $0.prefix.count > $1.prefix.count }
@@ -64,6 +66,14 @@ package final class KeyRing: ValueOpener {
     /// The sealer that encrypts the values of `key`; nil if they are stored unencrypted.
     package func writer(for key: Key) -> (any ValueSealer)? {
         for rule in rules where key.bytes.starts(with: rule.prefix) { return rule.writer }
+        return nil
+    }
+
+    /// The prefix of the rule that demands encryption for `key`; nil if none does.
+    func encryptedPrefix(of key: Key) -> [UInt8]? {
+        for rule in rules where key.bytes.starts(with: rule.prefix) {
+            return rule.demandsEncryption ? rule.prefix : nil
+        }
         return nil
     }
 
