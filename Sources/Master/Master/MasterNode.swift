@@ -110,6 +110,7 @@ package final class MasterNode: Sendable {
         identity = try ClusterIdentity(directory: configuration.identityDirectory)
         let keys = try KeyService(directory: configuration.identityDirectory, restart: configuration.restart)
         replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.forComponent("etcd")))
+        try ClusterJoiner.requireData(in: replica, configuration)
         encryption = try ValueEncryption(configuration, replica, group: group, logger: logger)
         (metrics, self.group) = (MetricsRegistry(), group)
         var settings = try Self.serverSettings(configuration, identity, replica)

@@ -37,6 +37,28 @@ package struct ClusterJoiner: Sendable {
         return !StoreIdentity.hasData(storeDirectory)
     }
 
+    /// Throws if files of the store are left, but none with data, and no other master would be asked before this one
+    /// began an empty cluster. Call it before the replica starts.
+    package static func requireData(in replica: Replica, _ configuration: MasterConfiguration) throws {
+        guard replica.isBlank, replica.configuration.initialPeers.count == 1 else { return }
+        let record: ClusterRecord? = try ClusterRecord(configuration.identityDirectory)
+        guard record != nil || configuration.joins else { return }
+        let store: String = configuration.storeDirectory
+        let advice: String =
+            record?.members.count == 1
+            ? "It was the only member: \(restoreAdvice). \(startOverAdvice(configuration))"
+            : "Empty that directory, and this master joins the others again. Without others, \(restoreAdvice)"
+        throw MasterError("the files in \(store) have lost their data, so this master does not start. \(advice)")
+    }
+
+    /// `--initial-cluster-state existing`, as every installed master has it, forbids a new cluster in any case.
+    private static func startOverAdvice(_ configuration: MasterConfiguration) -> String {
+        configuration.joins
+            ? "To give the cluster up, run 'tern stop', 'tern remove \(configuration.name) --local' and 'tern init'"
+            : "To begin an empty cluster with this identity, delete "
+                + "\(ClusterRecord.path(configuration.identityDirectory)) on every master"
+    }
+
     /// Tries to join until a member accepts this master and the store has its member ID. After each failed round,
     /// `reportFailure` receives an explanation.
     package func join(_ reportFailure: (String) -> Void) async throws {
@@ -110,8 +132,7 @@ package struct ClusterJoiner: Sendable {
 
     /// Explains a failed round to the operator. `reasons` has one entry for each member that was asked.
     private func failureMessage(_ reasons: [String]) throws -> String {
-        let record = ClusterRecord.path(configuration.identityDirectory)
-        let startOverAdvice = "To begin an empty cluster with this identity, delete \(record) on every master"
+        let startOverAdvice: String = Self.startOverAdvice(configuration)
         guard !reasons.isEmpty else {
             return
                 "its store is empty, and it was the only member: \(Self.restoreAdvice). \(startOverAdvice)"
