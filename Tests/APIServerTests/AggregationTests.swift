@@ -118,6 +118,30 @@ private let apiService: JSON = [
         await bench.stop()
     }
 
+    @Test func `a new master is ready once a silent server has had its time, and a later one changes nothing`()
+        async throws
+    {
+        let bench = try await PodBench(frontProxy: try CertificateAuthority.make(commonName: "front-proxy-ca"))
+        let pod = try await bench.pod("wardle") { _, _ in }
+        try await bench.expose("wardle", port: 443, to: pod.port, pod: "wardle")
+        let path = "/apis/apiregistration.k8s.io/v1/apiservices"
+        let registered = ContinuousClock.now
+        #expect(try bench.server.json("POST", path, body: apiService).status == 201)
+        let first = try readiness(bench)
+        let hadItsTime = ContinuousClock.now - registered >= .seconds(5)
+        #expect(first.contains("first answers of the aggregated APIs") || hadItsTime)
+        try await eventually { try readiness(bench) == "ok" }
+        #expect(try bench.server.curl("DELETE", path + "/v1alpha1.wardle.example.com").status == 200)
+        #expect(try bench.server.json("POST", path, body: apiService).status == 201)
+        #expect(try readiness(bench) == "ok")
+        await pod.server.stop(grace: .zero)
+        await bench.stop()
+    }
+
+    private func readiness(_ bench: PodBench) throws -> String {
+        String(decoding: try bench.server.curl("GET", "/readyz").body, as: UTF8.self)
+    }
+
     private func checkDocuments(_ bench: PodBench, freshness: String) throws {
         let groups = try bench.server.json("GET", "/apis").body["groups"]?.elements ?? []
         #expect(groups.contains { $0["name"] == "wardle.example.com" })
@@ -191,6 +215,13 @@ private let apiService: JSON = [
         #expect(pods["items"]?[0]?["containers"]?[0]?["usage", "memory"] == "2Ki", "\(pods)")
         #expect(try bench.server.json("GET", root + "/namespaces/default/pods/none").status == 404)
         #expect(try bench.server.json("GET", root).body["resources"]?.elements.count == 2)
+        // The kubelet of a lost node is not asked, so this one's answer is missing too.
+        let lost: JSON = ["status": ["conditions": [["type": "Ready", "status": "Unknown"]]]]
+        let status = "/api/v1/nodes/\(nodes["items"]?[0]?.name ?? "")/status"
+        #expect(
+            try bench.server.json("PATCH", status, body: lost, contentType: "application/merge-patch+json").status
+                == 200)
+        #expect(try bench.server.json("GET", root + "/namespaces/default/pods").body["items"] == [])
         await pod.server.stop(grace: .zero)
         await bench.stop()
     }

@@ -156,7 +156,7 @@ package final class APIServer: HTTPService {
         writePlacement = WritePlacement(group)
         slowRequests = SlowRequests(logger)
         health = HealthChecks(
-            store: store, confirmer: objects.confirmer, plugins: configuration.plugins,
+            store: store, confirmer: objects.confirmer, remoteAPIs: remoteAPIs, plugins: configuration.plugins,
             unreachability: configuration.unreachability, monitor: configuration.monitor,
             terms: configuration.terms, upgraded: configuration.upgraded)
         registerStorageMetrics()

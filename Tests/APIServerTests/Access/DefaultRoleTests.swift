@@ -75,7 +75,10 @@ private struct RoleTable {
     /// With what an aggregated role takes in.
     func rules(of role: DefaultRole) -> [TableRule] {
         let parts = ["view": ["view"], "edit": ["edit", "view"], "admin": ["admin", "edit", "view"]][role.name] ?? []
-        return (rules[role.description] ?? [])
+        // The masters serve the usage, and give the right that metrics-server's manifest gives.
+        let usage = TableRule(
+            verbs: ["get", "list", "watch"], groups: ["metrics.k8s.io"], resources: ["pods", "nodes"], names: [])
+        return (rules[role.description] ?? []) + (parts.isEmpty ? [] : [usage])
             + parts.flatMap { rules["ClusterRole /system:aggregate-to-\($0)"] ?? [] }
     }
 }

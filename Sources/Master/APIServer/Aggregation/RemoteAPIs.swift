@@ -18,6 +18,8 @@ final class RemoteAPIs: Sendable {
     static let availableRecheckInterval = Duration.seconds(30)
     static let unavailableRecheckInterval = Duration.seconds(2)
 
+    private static let firstAnswerWait: Duration = .seconds(5)
+
     /// The state of one server.
     private struct Server {
         /// The parsed APIService, for routing.
@@ -26,7 +28,8 @@ final class RemoteAPIs: Sendable {
         var version: RemoteVersion
         /// The state of Service and endpoints at the last check.
         var endpointOutcome: RemoteCheck.Outcome?
-        var isChecked = false
+        /// A master that has started waits until then for the server's first answer.
+        let awaitedUntil: ContinuousClock.Instant = .now + RemoteAPIs.firstAnswerWait
         var nextCheckAt: ContinuousClock.Instant
     }
     private struct State {
@@ -36,6 +39,7 @@ final class RemoteAPIs: Sendable {
         var conditionWriter: (any ObjectClient)?
         var loop: Task<Void, Never>?
         var isEnded = false
+        var hasFirstAnswers: Bool = false
         /// The revision from which `servers` was read.
         var revision: Revision = .zero
     }
@@ -89,6 +93,22 @@ final class RemoteAPIs: Sendable {
     /// Makes the routes at least as new as the view, even if the watch has not delivered its changes yet.
     func catchUp(with view: KVView) {
         if changes.stamp(in: view) > state.withLock({ $0.revision }) { reload(view) }
+    }
+
+    /// Whether each server of the view has answered since this master started, has no endpoints, or has had its time.
+    /// Once true it stays so: a server that is registered later makes no master unready.
+    func hasFirstAnswers(in view: KVView) -> Bool {
+        if state.withLock({ $0.hasFirstAnswers }) { return true }
+        catchUp(with: view)
+        let reader = check.services.objects.reader(view)
+        let isComplete: Bool = state.withLock { Array($0.servers.values) }.allSatisfy {
+            $0.version.isCurrent || .now >= $0.awaitedUntil || !check.checkEndpoints($0.api, reader).isAvailable
+        }
+        guard isComplete else { return false }
+        // The last answer may not be in discovery yet.
+        publish()
+        state.withLock { $0.hasFirstAnswers = true }
+        return true
     }
 
     func end() {

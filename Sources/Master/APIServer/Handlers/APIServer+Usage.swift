@@ -107,11 +107,15 @@ extension APIServer {
         exchange.json(200, item)
     }
 
-    /// Asks the kubelets. Nodes whose kubelet does not answer are left out.
+    private static func isLost(_ node: JSON) -> Bool {
+        node["status", "conditions"]?.elements.contains { $0["type"] == "Ready" && $0["status"] == "Unknown" } == true
+    }
+
+    /// Asks the kubelets. Nodes whose kubelet does not answer are left out, and a lost node is not waited for.
     private func fetchUsage(of nodes: [JSON], _ kubelets: KubeletDialer) async -> [String: NodeUsage] {
         await withTaskGroup(of: (String, NodeUsage?).self) { group in
             var usageByNode: [String: NodeUsage] = [:]
-            for (i, node) in nodes.enumerated() {
+            for (i, node) in nodes.filter({ !Self.isLost($0) }).enumerated() {
                 // At the limit, waits for one query to finish before it starts the next.
                 if i >= Self.concurrentKubeletsMax, let (name, usage) = await group.next() { usageByNode[name] = usage }
                 guard let endpoint = kubelets.endpoint(of: node) else { continue }

@@ -18,6 +18,7 @@ package typealias TermExchange = @Sendable (_ elsewhere: UInt64?) -> UInt64
 struct HealthChecks: Sendable {
     let store: any ReplicatedStore
     let confirmer: StateConfirmer
+    let remoteAPIs: RemoteAPIs
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     var unreachability: @Sendable () -> String? = { nil }
@@ -83,6 +84,9 @@ struct HealthChecks: Sendable {
             for name in ["etcd", "etcd-readiness"] { failed[name] = problem }
             if problem != nil, confirmer.revision == nil || store.isQuarantined {
                 failed["informer-sync"] = Self.unsyncedReason
+            }
+            if problem == nil, selected.contains("informer-sync"), !remoteAPIs.hasFirstAnswers(in: store.view()) {
+                failed["informer-sync"] = "this master waits for the first answers of the aggregated APIs"
             }
             if store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
             failed = failed.filter { selected.contains($0.key) }

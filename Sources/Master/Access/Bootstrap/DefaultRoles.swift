@@ -39,7 +39,7 @@ package enum DefaultRoles {
 
     /// Tern's additional roles: for joining with a token, and for workers, which are kubelet, proxy and DNS server in
     /// one. Join tokens for masters are in neither group and cannot register nodes. Toward aggregated servers, masters
-    /// have only the permissions that their controllers need.
+    /// have only the permissions that their controllers need. The role `view` reads the usage, as with metrics-server.
     private static let clusterText = """
         ClusterRoleBinding kubeadm:kubelet-bootstrap
           role ClusterRole/system:node-bootstrapper
@@ -55,6 +55,8 @@ package enum DefaultRoles {
         ClusterRoleBinding tern:worker-proxier
           role ClusterRole/system:node-proxier
           Group:system:nodes
+        ClusterRole tern:metrics-reader
+          get,list,watch | metrics.k8s.io | pods,nodes
         ClusterRole tern:policy-reader
           list,watch | networking.k8s.io | networkpolicies
         ClusterRoleBinding tern:policy-reader
@@ -179,7 +181,7 @@ extension DefaultRoles {
         let targets = [
             "system:aggregate-to-admin": "admin", "system:aggregate-to-edit": "edit",
             "system:aggregate-to-view": "view", "edit": "admin",
-            "view": "edit"
+            "view": "edit", "tern:metrics-reader": "view"
         ]
         if object.kind == "ClusterRole", let target = targets[object.name] {
             object["metadata", "labels", "\(group)/aggregate-to-\(target)"] = "true"
