@@ -302,6 +302,29 @@ struct DriverVolumeTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a driver that has left while no kubelet ran is withdrawn, and one that is there stays`(
+        leavesSocket: Bool
+    )
+        async throws
+    {
+        try await DriverBench.with(Self.plain) { bench in
+            await (try await bench.kubelet()).kill()
+            var object = try #require(bench.client.object(.csiNodes, "", "n"))
+            let present = try #require(object["spec", "drivers"]?[0])
+            object["spec", "drivers"] = [present, ["name": "gone.example", "nodeID": "n"]]
+            bench.client.put(.csiNodes, object)
+            if leavesSocket {
+                try #require(mknod(bench.root + "/lib/plugins_registry/gone-reg.sock", S_IFSOCK | 0o600, 0) == 0)
+            }
+            let life = try await bench.kubelet()
+            try await eventually("only the present driver is listed") {
+                bench.client.object(.csiNodes, "", "n")?["spec", "drivers"] == [present]
+            }
+            await life.kill()
+        }
+    }
+
     @Test func `the API learns who the driver is, and that it left`() async throws {
         try await DriverBench.with(Self.plain) { bench in
             let life = try await bench.kubelet()

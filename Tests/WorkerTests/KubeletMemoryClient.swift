@@ -11,6 +11,7 @@ final class MemoryClient: ObjectClient {
         var changes: [(version: Int64, of: GroupVersionResource, event: WatchEvent)] = []
         var watchers: [(of: GroupVersionResource, tell: AsyncThrowingStream<WatchEvent, any Error>.Continuation)] = []
         var isAway = false
+        var token: JSON = ["token": "a-token", "expirationTimestamp": "2100-01-01T00:00:00Z"]
 
         mutating func tell(_ resource: GroupVersionResource, _ event: WatchEvent) {
             changes.append((version, resource, event))
@@ -33,6 +34,11 @@ final class MemoryClient: ObjectClient {
 
     /// From now on every call is refused.
     func setAway(_ isAway: Bool) { state.withLock { $0.isAway = isAway } }
+
+    /// From now on a request for a token gets this one. `end` is in seconds since 1970.
+    func issue(_ token: String, until end: Double) {
+        state.withLock { $0.token = ["token": .string(token), "expirationTimestamp": .string(Timestamp.text(end))] }
+    }
 
     @discardableResult
     func put(_ resource: GroupVersionResource, _ object: JSON) -> JSON {
@@ -105,9 +111,7 @@ final class MemoryClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
         try away()
-        if subresource == "token" {
-            return ["status": ["token": "a-token", "expirationTimestamp": "2100-01-01T00:00:00Z"]]
-        }
+        if subresource == "token" { return ["status": state.withLock { $0.token }] }
         if self.object(resource, namespace ?? "", object.name) != nil { throw Self.refusal(409, "AlreadyExists") }
         var object = object
         if object.uid.isEmpty { object["metadata", "uid"] = .string("uid-\(object.name)") }

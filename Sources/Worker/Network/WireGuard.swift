@@ -41,19 +41,22 @@ package struct WireGuard: Sendable {
         if !Files.exists(keyFile) {
             try Files.write(try Self.run(["genkey"]), to: keyFile, mode: 0o600, isDurable: true)
         }
-        let printed = try Subprocess.runWithInput(
-            ["wg", "pubkey"], input: try Files.read(keyFile), variables: [:], timeoutSeconds: Self.callSecondsMax)
-        guard let key = TunnelKey(String(decoding: printed.output.dropLast(), as: UTF8.self)) else {
+        let printed: SubprocessResult = try Self.attempt(["pubkey"], keyFile: keyFile)
+        guard let key = TunnelKey(String(printed.output.dropLast())) else {
             throw WireGuardError(description: "\(keyFile) has no key of WireGuard; delete it to get a new one")
         }
         (self.name, self.key, self.keyFile, self.address) = (name, key, keyFile, address)
     }
 
-    /// Throws unless this machine can make the device.
+    /// Throws unless this machine can make the device and give it a key.
     package static func requireSupport() throws {
         try requireProgram()
         guard Subprocess.find(standIn) == nil else { return }
-        try EmptyNetwork.run { try create(device) }
+        try EmptyNetwork.run {
+            try create(device)
+            let script: String = "wg genkey | wg set \(device) private-key /dev/stdin"
+            try Subprocess.run(["sh", "-c", script], timeoutSeconds: callSecondsMax)
+        }
     }
 
     private static func requireProgram() throws(WireGuardError) {
@@ -86,7 +89,7 @@ package struct WireGuard: Sendable {
         }
         try activate(uplinkMTU: uplinkMTU)
         if lines.first?.dropFirst().prefix(2).map(String.init) != ["\(key)", "\(Self.port)"] {
-            try Self.run(["set", name, "private-key", keyFile, "listen-port", "\(Self.port)"])
+            try Self.run(["set", name, "private-key", "/dev/stdin", "listen-port", "\(Self.port)"], keyFile: keyFile)
         }
         var peers: [TunnelKey: Peer] = [:]
         for line in lines.dropFirst() {
@@ -157,8 +160,16 @@ package struct WireGuard: Sendable {
         }
     }
 
-    @discardableResult private static func run(_ words: [String]) throws -> String {
-        let result: SubprocessResult = try Subprocess.attempt(["wg"] + words, timeoutSeconds: callSecondsMax)
+    /// `wg` gets the content of `keyFile` through a pipe, because AppArmor lets it open only files in `/etc/wireguard`.
+    private static func attempt(_ words: [String], keyFile: String?) throws -> SubprocessResult {
+        // An unreadable file must not become an empty input, which would remove the device's key.
+        let script: String = #"key=$(cat -- "$1") && shift && printf '%s\n' "$key" | wg "$@""#
+        let program: [String] = keyFile.map { ["sh", "-c", script, "sh", $0] } ?? ["wg"]
+        return try Subprocess.attempt(program + words, timeoutSeconds: callSecondsMax)
+    }
+
+    @discardableResult private static func run(_ words: [String], keyFile: String? = nil) throws -> String {
+        let result: SubprocessResult = try attempt(words, keyFile: keyFile)
         guard result.status != 0 else { return result.output }
         throw WireGuardError(description: "wg \(words.prefix(6).joined(separator: " ")): \(result.output)")
     }

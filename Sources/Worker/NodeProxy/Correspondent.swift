@@ -69,15 +69,18 @@ final class Correspondent: Sendable {
         report.logLines = Int64(log.lines(of: ProxyNode.component, from: .max).next)
         let now = Int64(monotonicMilliseconds())
         guard report != written || now - written.writtenAt >= Self.reportMilliseconds else { return }
-        if report.logLines != written.logLines {
-            let (lines, next) = log.lines(of: ProxyNode.component)
-            try files.write(
-                log: zip((Int64(next) - Int64(lines.count))..., lines).map {
-                    [.int($0), .int($1.time), .string($1.text)]
-                })
-        }
+        // The report is the sign of life, so it is written also if the larger log does not fit.
+        let logging: Result<Void, any Error> = Result { if report.logLines != written.logLines { try writeLog() } }
+        if case .failure = logging { report.logLines = written.logLines }
         report.writtenAt = now
         try files.write(report)
         written = report
+        try logging.get()
+    }
+
+    private func writeLog() throws {
+        let (lines, next) = log.lines(of: ProxyNode.component)
+        try files.write(
+            log: zip((Int64(next) - Int64(lines.count))..., lines).map { [.int($0), .int($1.time), .string($1.text)] })
     }
 }

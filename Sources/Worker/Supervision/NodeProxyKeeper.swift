@@ -10,11 +10,6 @@ import System
 
 package actor NodeProxyKeeper {
     private static let interval: Duration = .milliseconds(500)
-    /// A node proxy stands still if so many looks in a row find no new report. Looks are counted, and not seconds,
-    /// because the whole machine may have stood still.
-    private static let staleLooksMax: Int = 12
-    /// A process that has just started may first have to be read from the disk.
-    private static let firstLooksMax: Int = 120
     /// Beyond this number of replaced node proxies, the oldest loses its connections.
     private static let replacedMax: Int = 3
 
@@ -27,7 +22,7 @@ package actor NodeProxyKeeper {
     /// The processes that this worker has started, and must reap.
     private var children: [pid_t] = []
     private var pid: pid_t?
-    private var staleLooks: Int = 0
+    private var pulse: NodeProxyPulse = NodeProxyPulse()
     private var copiedLogLines: Int64 = 0
     private var lastError: String = ""
 
@@ -65,16 +60,18 @@ package actor NodeProxyKeeper {
 
     private func look() throws {
         children.removeAll(where: Subprocess.hasEnded)
-        guard let pid, kill(pid, 0) == 0, staleLooks < 3 || !keeper.holder.isGone else {
+        guard let pid, kill(pid, 0) == 0, !pulse.isLate || !keeper.holder.isGone else {
             if pid.take() != nil { logger.warning("the node proxy has ended and is started again") }
             link.note(nil)
             return try launch()
         }
         let report = try link.files.report(of: pid)
-        staleLooks = report?.writtenAt == link.report?.writtenAt ? staleLooks + 1 : 0
+        let isNew: Bool = report?.writtenAt != link.report?.writtenAt
         link.note(report)
         if let report, report.logLines > copiedLogLines { try copyLog(of: pid) }
-        guard staleLooks >= (report == nil ? Self.firstLooksMax : Self.staleLooksMax) else { return }
+        guard try pulse.look(hasReport: report != nil, isNew: isNew, requireRoom: link.files.requireRoom) else {
+            return
+        }
         logger.error("the node proxy stands still and is killed")
         keeper.release()
     }
@@ -84,7 +81,7 @@ package actor NodeProxyKeeper {
         for ended in link.files.reporters where !running.contains(ended) { try link.files.remove(of: ended) }
         let child = try keeper.startHolder(configuration.nodeProxyCommand, sockets)
         children.append(child)
-        (pid, staleLooks, copiedLogLines) = (child, 0, 0)
+        (pid, pulse, copiedLogLines) = (child, NodeProxyPulse(), 0)
         // A node proxy retires by itself when it sees its successor. The holder of an earlier release does not.
         if let former, !running.contains(former) { kill(former, SIGKILL) }
         for oldest in running.dropLast(Self.replacedMax) { kill(oldest, SIGKILL) }

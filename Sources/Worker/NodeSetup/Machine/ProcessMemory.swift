@@ -1,5 +1,5 @@
-// Reduces resident memory by dropping pages of code and tables, many of which only the startup needed. Only clean
-// file-backed pages are dropped, which the kernel reloads on demand.
+// Reduces resident memory. It releases the free pages of the heap, and drops pages of code and tables, many of which
+// only the startup needed. Of those only clean file-backed pages are dropped, which the kernel reloads on demand.
 import CLinux
 import Glibc
 import System
@@ -12,8 +12,8 @@ package enum ProcessMemory {
     /// system. For processes with few threads that allocate little. Call it before the first thread starts.
     package static func limitMallocArenas() { tern_limit_heaps(2) }
 
-    /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.
-    private static let trimmedHeapBytesMax = 256 << 20
+    /// A larger process releases its heap in steps. At once, it would block the threads that allocate for too long.
+    private static let trimmedAtOnceBytesMax = 256 << 20
 
     /// Starts a task that periodically drops clean pages and trims the heap. The heap is trimmed only if it has at
     /// least `freeBytesMin` of free memory.
@@ -24,19 +24,22 @@ package enum ProcessMemory {
                 do { try await Task.sleep(for: delay) } catch { return }
                 delay = trimInterval
                 releaseFilePages()
-                if isSmallEnoughToTrim { tern_trim_heaps(trimmedHeapBytesMax, freeBytesMin) }
+                if !isSmallEnoughToTrim { await HeapRelease.run() }
+                if isSmallEnoughToTrim { tern_trim_heaps(.max, freeBytesMin) }
             }
         }
     }
 
-    /// Whether the heap may be small enough to trim. Asking malloc for its size would walk all free blocks, and block
-    /// other threads for a long time in a large process.
+    /// Asking malloc for the heap's size would walk all free blocks, and block other threads in a large process.
     private static var isSmallEnoughToTrim: Bool {
-        guard case .success(let text) = Result(catching: { try Files.text("/proc/self/statm") }),
-            let residentPages = text.split(separator: " ").dropFirst().first.flatMap({ Int($0) })
-        else { return true }
-        // Resident memory also includes code and stacks, so allow twice the heap's limit.
-        return residentPages * Int(getpagesize()) <= 2 * trimmedHeapBytesMax
+        (pages?.resident ?? 0) * Int(getpagesize()) <= trimmedAtOnceBytesMax
+    }
+
+    /// The numbers of this process's resident pages, and of those that are mapped for data; nil without `/proc`.
+    static var pages: (resident: Int, mapped: Int)? {
+        guard case .success(let text) = Result(catching: { try Files.text("/proc/self/statm") }) else { return nil }
+        let fields: [Int] = text.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
+        return fields.count > 5 ? (fields[1], fields[5]) : nil
     }
 
     private static func releaseFilePages() {

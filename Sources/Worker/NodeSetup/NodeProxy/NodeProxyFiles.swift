@@ -120,6 +120,7 @@ package struct NodeProxyReport: Hashable, Sendable {
 
 package struct NodeProxyFiles: Sendable {
     private static let reportPrefix: String = "report."
+    private static let roomBytes: Int = 64 << 10
 
     private let folder: String
 
@@ -150,6 +151,12 @@ package struct NodeProxyFiles: Sendable {
 
     package func remove(of pid: pid_t) throws {
         for name in ["\(Self.reportPrefix)\(pid)", "log.\(pid)"] { try Files.remove("\(folder)/\(name)") }
+    }
+
+    /// Throws if the folder has no room for a node proxy's report.
+    package func requireRoom() throws {
+        try write(.string(String(repeating: " ", count: Self.roomBytes)), "room")
+        try Files.remove("\(folder)/room")
     }
 
     /// Takes the right to write the rules for Services until the result is released; nil if another process has it.

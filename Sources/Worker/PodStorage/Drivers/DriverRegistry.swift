@@ -28,6 +28,8 @@ package final class DriverRegistry: Sendable {
         /// The time of the next attempt to register the plugin; nil during an attempt and after a successful one.
         var dueAt: Nanoseconds?
         var failures: Int64 = 0
+        /// Whether an attempt has ended. Until then, any driver that the API lists may be this one.
+        var isTried: Bool = false
     }
     private struct Driver {
         var client: DriverClient
@@ -42,10 +44,13 @@ package final class DriverRegistry: Sendable {
         var plugins: [String: Plugin] = [:]
         /// The registered CSI drivers, by name.
         var drivers: [String: Driver] = [:]
-        /// The drivers that have left but are not yet removed from the API.
-        var departedDrivers: Set<String> = []
+        /// Whether the directory was read at least once.
+        var hasScanned: Bool = false
         /// The time at which the drivers are next published to the API; 0 for immediately.
         var announceAt: Nanoseconds = 0
+
+        /// Whether a driver that is not registered has left.
+        var knowsAllDrivers: Bool { hasScanned && plugins.values.allSatisfy(\.isTried) }
     }
 
     private let root: String
@@ -135,9 +140,9 @@ package final class DriverRegistry: Sendable {
             for path in goneSockets { state.plugins[path] = nil }
             for driver in deregistered {
                 state.drivers[driver.identity.name] = nil
-                state.departedDrivers.insert(driver.identity.name)
                 state.announceAt = 0
             }
+            state.hasScanned = true
             var due: [String: SocketPin] = [:]
             for (path, pin) in sockets.sorted(by: { $0.key < $1.key }) {
                 var plugin = state.plugins[path] ?? Plugin(pin: pin, dueAt: now)
@@ -184,6 +189,7 @@ package final class DriverRegistry: Sendable {
             if !(error is StatusError) { await notifyStatus(registrar, errorMessage: text) }
             scheduleRetry(path, pin)
         }
+        state.withLock { if $0.plugins[path]?.pin === pin { $0.plugins[path]?.isTried = true } }
         await registrar.close()
     }
 
@@ -253,23 +259,23 @@ package final class DriverRegistry: Sendable {
 
 // Publishing drivers to the API.
 extension DriverRegistry {
-    /// If due, creates the node's CSINode and republishes all drivers. After a failure it is due again in 2 s.
+    /// If due, creates the node's CSINode, withdraws the drivers that it lists and that are not registered, and
+    /// republishes the others. After a failure it is due again in 2 s.
     private func announceAll() async {
         let now = Clock.steady()
-        let (drivers, departedDrivers) = state.withLock { state in
-            guard state.announceAt <= now else { return ([DriverIdentity]?.none, Set<String>()) }
-            return (state.drivers.values.map(\.identity).sorted { $0.name < $1.name }, state.departedDrivers)
-        }
-        guard let drivers else { return }
+        guard let before = state.withLock({ $0.announceAt <= now ? $0 : nil }) else { return }
+        let drivers: [DriverIdentity] = before.drivers.values.map(\.identity).sorted { $0.name < $1.name }
         do {
-            for name in departedDrivers.sorted() { try await withdraw(name) }
-            for driver in drivers { try await announce(driver) }
-            if drivers.isEmpty {
-                try await turns.withLock("") { _ = try await self.ensureCSINode(of: try await self.node()) }
+            let csiNode: JSON = try await turns.withLock("") { try await self.ensureCSINode(of: try await self.node()) }
+            for listed in before.knowsAllDrivers ? csiNode["spec", "drivers"]?.elements ?? [] : [] {
+                if let name = listed["name"]?.string { try await withdraw(name) }
             }
+            for driver in drivers { try await announce(driver) }
             state.withLock { state in
-                let isCurrent: Bool = state.drivers.values.allSatisfy { drivers.contains($0.identity) }
-                state.announceAt = isCurrent && state.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0
+                let isCurrent: Bool =
+                    state.drivers.count == drivers.count
+                    && state.drivers.values.allSatisfy { drivers.contains($0.identity) }
+                state.announceAt = isCurrent && before.knowsAllDrivers ? now &+ Self.announceInterval : 0
             }
         } catch {
             logger.debug("failed to publish the CSI drivers to the API", metadata: ["error": "\(error)"])
@@ -355,21 +361,18 @@ extension DriverRegistry {
         }
     }
 
-    /// Removes a driver from the CSINode and the Node, unless it has registered again.
+    /// Removes a driver from the Node and the CSINode, unless it is registered. The CSINode comes last, because its
+    /// list says what is left to do.
     private func withdraw(_ name: String) async throws {
         try await turns.withLock("") {
-            guard self.state.withLock({ $0.drivers[name] == nil }) else {
-                self.state.withLock { _ = $0.departedDrivers.remove(name) }
-                return
-            }
+            guard self.state.withLock({ $0.drivers[name] == nil }) else { return }
             let node = try await self.node()
-            if let patch = DriverAnnouncement.patchCSINode(try await self.ensureCSINode(of: node), removing: name) {
-                _ = try await self.mergePatch(.csiNodes, patch)
-            }
             if let patch = try DriverAnnouncement.patchNode(node, removing: name) {
                 _ = try await self.mergePatch(.nodes, patch)
             }
-            self.state.withLock { _ = $0.departedDrivers.remove(name) }
+            if let patch = DriverAnnouncement.patchCSINode(try await self.ensureCSINode(of: node), removing: name) {
+                _ = try await self.mergePatch(.csiNodes, patch)
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 // Fetches and caches the service-account tokens of pods, through TokenRequest. Each token is bound to its pod, and
-// renewed after 80 % of its lifetime.
+// renewed after 80 % of its lifetime. One from the future is renewed at each refresh, because the masters refuse it
+// once their clocks are corrected.
 import API
 import NetPKI
 import Pods
@@ -20,7 +21,14 @@ package final class TokenSource: Sendable {
         var bytes: [UInt8]
         var renewAt: Nanoseconds
         var expiresAt: Nanoseconds
+        /// By the clock of the master that has issued it.
+        var issuedAt: Nanoseconds
+
+        var isFromFuture: Bool { issuedAt &- Clock.now() > TokenSource.clockDifferenceMax }
     }
+
+    /// The API accepts a token whose beginning lies so far ahead.
+    private static let clockDifferenceMax: Nanoseconds = .seconds(60)
 
     private let client: any ObjectClient
     private let tokens = Mutex<[Key: Token]>([:])
@@ -49,7 +57,7 @@ package final class TokenSource: Sendable {
         let key = Key(podUID: pod.uid, account: account, audience: audience, seconds: seconds)
         let now = Clock.steady()
         let cached = tokens.withLock { $0[key] }
-        if let cached, now < cached.renewAt { return cached }
+        if let cached, now < cached.renewAt, !cached.isFromFuture { return cached }
         do throws(StatusError) {
             let token = try await request(pod, account, audience, seconds, now)
             tokens.withLock { tokens in
@@ -106,9 +114,12 @@ package final class TokenSource: Sendable {
             ])
         }
         let expiry = response["status", "expirationTimestamp"]?.string.flatMap(TimeText.parse)
-        let lifetime = max(.second, expiry.map { $0 &- Clock.now() } ?? .seconds(seconds))
+        let granted: Nanoseconds = .seconds(response["spec", "expirationSeconds"]?.int ?? seconds)
+        let lifetime = max(.second, min(granted, expiry.map { $0 &- Clock.now() } ?? granted))
         // Renew after 80 % of the lifetime, and at least once a day.
         let renewAfter = min(lifetime / 5 * 4, .seconds(86400))
-        return Token(bytes: Array(token.utf8), renewAt: now &+ renewAfter, expiresAt: now &+ lifetime)
+        return Token(
+            bytes: Array(token.utf8), renewAt: now &+ renewAfter, expiresAt: now &+ lifetime,
+            issuedAt: expiry.map { $0 &- granted } ?? Clock.now())
     }
 }
