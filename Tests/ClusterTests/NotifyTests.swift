@@ -28,7 +28,8 @@ private final class Recorder: HTTPService {
         if !isRefused {
             requests.withLock { $0.append("\(request.method) \(headers)\n\(String(buffer: request.body))") }
         }
-        response.send(status: isRefused ? 503 : 200, headers: [], body: ByteBuffer(string: request.path))
+        let body = request.path == "/deleted" ? "OK (not found)" : request.path
+        response.send(status: isRefused ? 503 : 200, headers: [], body: ByteBuffer(string: body))
     }
 
     /// Runs `body` with this server's `host:port`.
@@ -152,6 +153,8 @@ struct NotifyTests {
     private func enable(_ receiver: Recorder, at address: String) async throws {
         let refusal = user.attempt("notify enable http://\(address)/refused/secret-topic")
         #expect(refusal.contains("m2: http://\(address) answers with the status 503"), "\(refusal)")
+        let unknown = user.attempt("notify enable --alive-url http://\(address)/deleted")
+        #expect(unknown.contains("knows no check with this URL"), "\(unknown)")
         #expect(try user.tern("notify -o json") == "{\"state\":\"off\"}\n")
         let flags = "--name shop --alive-url http://\(address)/alive --alive-every 1s"
         let output = try user.tern("notify enable http://me:p%40ss@\(address)/secret-topic \(flags)")

@@ -99,6 +99,15 @@ if [ -n "${NEWER:-}" ]; then
 fi
 on one tern upgrade apply
 
+step "a failed daily backup is a finding, until one succeeds"
+has_failed_backup() { kubectl get --raw /tern/health 2>&1 | grep -q daily-backup-failed; }
+has_no_failed_backup() { ! has_failed_backup; }
+on two sh -ec 'mkdir -p /var/backups/tern; mount -t tmpfs -o size=4k full /var/backups/tern'
+refused 'tern-backup' on two systemctl start tern-backup
+eventually 90 has_failed_backup
+on two sh -ec 'umount /var/backups/tern; systemctl start tern-backup'
+eventually 90 has_no_failed_backup
+
 step "backups go to an S3 server"
 secret=$(od -An -N12 -tx1 /dev/urandom | tr -d ' ')
 rm -rf "$work/s3"

@@ -17,6 +17,7 @@ final class MasterTrials: Sendable {
     private let serving: ServingCertificate
     private let offerer: AddressOfferer
     private let backups: BackupTrials?
+    private let dailyBackup: DailyBackupWatch?
     private let wayBack: WayBackTrials?
 
     init(
@@ -25,16 +26,19 @@ final class MasterTrials: Sendable {
     ) {
         (self.replica, self.serving, self.offerer) = (replica, serving, offerer)
         backups = configuration.machine.offsiteTrialCommand.map { BackupTrials(command: $0, replica, logger) }
+        dailyBackup = configuration.machine.dailyBackupUnit.map { DailyBackupWatch(unit: $0, logger) }
         wayBack = configuration.machine.wayBackCommand.map { WayBackTrials(command: $0, logger) }
     }
 
     func start() {
         backups?.start()
+        dailyBackup?.start()
         wayBack?.start()
     }
 
     func stop() {
         backups?.stop()
+        dailyBackup?.stop()
         wayBack?.stop()
     }
 
@@ -44,6 +48,7 @@ final class MasterTrials: Sendable {
             trials.append(MasterTrial(.sharedAddress, target: address.description, offerer.outcome(for: address)))
         }
         if let outcome = backups?.outcome { trials.append(MasterTrial(.backup, outcome)) }
+        if let outcome = dailyBackup?.outcome { trials.append(MasterTrial(.dailyBackup, outcome)) }
         if let outcome = wayBack?.outcome { trials.append(MasterTrial(.wayBack, outcome)) }
         return trials
     }

@@ -272,6 +272,9 @@ package struct MasterCommand: AsyncParsableCommand {
         configuration.machine.offsiteTrialCommand =
             [executablePath(), "offsite", "try", "--name=\(configuration.name)"] + own
         configuration.machine.offsiteCommand = [executablePath(), "offsite", "run"] + own
+        if configuration.machine.runtimeDirectory != nil, MachineServices.hasSystemd {
+            configuration.machine.dailyBackupUnit = "tern-backup.service"
+        }
         if configuration.machine.runtimeDirectory != nil, KubeadmMachine.isAdopted {
             configuration.machine.wayBackCommand = [executablePath(), "adopt", "check", "--data-dir", own[1]]
         }
@@ -332,7 +335,9 @@ package struct MasterCommand: AsyncParsableCommand {
         guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.completionMarkerFile)") else {
             throw CommandFailure(
                 "\(pki) has no identity, and the cluster exists: run 'tern join --replace ...' with a new command of "
-                    + "'tern init' on another master, or copy the directory from there")
+                    + "'tern init' on another master, or copy the directory from there. Without one: "
+                    + "tern restore BACKUP"
+            )
         }
         for folder in [dataDir, "\(dataDir)/store", pki] { try Files.makeDirectory(folder, mode: 0o700) }
         var configuration = MasterConfiguration(

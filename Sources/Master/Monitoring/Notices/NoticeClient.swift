@@ -1,5 +1,5 @@
-// Calls the two URLs of the settings. It follows no redirect and reads no body. A failure names only the URL's origin,
-// because the rest may be a password, and a receiver's answer may repeat it.
+// Calls the two URLs of the settings. It follows no redirect. A failure names only the URL's origin, because the rest
+// may be a password, and a receiver's answer may repeat it.
 import API
 import Access
 import Health
@@ -11,6 +11,12 @@ import Operations
 
 struct NoticeClient: Sendable {
     private static let answerTimeMax: TimeAmount = .seconds(10)
+    /// healthchecks.io answers a call that it has not counted with the status 200 and one of these bodies.
+    private static let refusals: [(body: String, words: String)] = [
+        ("OK (not found)", "knows no check with this URL"),
+        ("OK (rate limited)", "gets too many calls to count this one")
+    ]
+    private static let bodyBytesMax: Int = 32
 
     let settings: NoticeSettings
     private let proxy: OutboundProxy
@@ -55,8 +61,32 @@ struct NoticeClient: Sendable {
             request.headers.append(("authorization", "Basic " + Base64.encode(pair.utf8)))
         }
         do {
-            let status: Int = try await http.stream(request).status
-            return (200..<300).contains(status) ? nil : "\(url.origin) answers with the status \(status)"
+            let response: HTTPClientStream = try await http.stream(request)
+            guard (200..<300).contains(response.status) else {
+                return "\(url.origin) answers with the status \(response.status)"
+            }
+            guard method == "GET" else { return nil }
+            let start: [UInt8] = await Self.start(of: response.body)
+            return Self.refusals.first { start.starts(with: $0.body.utf8) }.map { "\(url.origin) \($0.words)" }
         } catch { return "\(url.origin): \(error)" }
+    }
+
+    /// The first bytes, as far as they arrive in time. The status stands also if the body breaks off.
+    private static func start(of body: HTTPBodyStream) async -> [UInt8] {
+        let reading = Task { () -> [UInt8] in
+            var bytes: [UInt8] = []
+            do throws(HTTPClientError) {
+                while bytes.count < bodyBytesMax, let chunk = try await body.next() {
+                    bytes += chunk.readableBytesView.prefix(bodyBytesMax)
+                }
+            } catch { return bytes }
+            return bytes
+        }
+        let limit = Task {
+            try await Task.sleep(for: .nanoseconds(answerTimeMax.nanoseconds))
+            reading.cancel()
+        }
+        defer { limit.cancel() }
+        return await reading.value
     }
 }

@@ -114,6 +114,10 @@ package final class BackupTrials: Sendable {
                     command, input: settings.tree.serialized(), variables: [:], timeoutSeconds: Self.secondsMax)
             }
             guard result.status != 0 else { return nil }
+            // The programs' own messages may quote credentials, so they go only to this master's log.
+            if !result.output.isEmpty {
+                logger.warning("offsite trial: \(String(decoding: result.output, as: UTF8.self))")
+            }
             let text: String = result.errors.split(byte: "\n").joined(separator: "; ")
             let shown: Substring = text.trimmingPrefix("Error: ").prefix(Self.failureCharactersMax)
             return shown.isEmpty ? "the trial ended with status \(result.status)" : String(shown)

@@ -21,6 +21,7 @@ extension OffsiteBackups {
         guard tally.failures.isEmpty else {
             throw CommandFailure(
                 (["the service of a master could not make this backup:"] + tally.failures).joined(separator: "\n  ")
+                    + "\nOn that master, 'journalctl -u tern-master' has the program's own message."
                     + "\nThe service writes only below its data directory. For a mounted folder, run "
                     + "'systemctl edit tern-master', add ReadWritePaths=FOLDER under [Service], and restart it.")
         }
@@ -56,8 +57,10 @@ extension OffsiteBackups {
     }
 
     private func send(with settings: OffsiteSettings, in folder: String, as name: String) throws {
-        let remote: OffsiteRemote = try OffsiteRemote(
+        var remote: OffsiteRemote = try OffsiteRemote(
             configuration: "\(folder)/rclone.conf", scratch: folder, secondsMax: Self.stepSecondsMax)
+        // The master logs the trial's standard output, and publishes its standard error.
+        remote.log = { printLine($0) }
         let path: String = OffsiteRemote.path("trial-of-\(name)\(OffsiteName.suffix)", in: settings.remote)
         try Files.write(name, to: "\(folder)/text")
         try Subprocess.run(["tar", "-C", folder, "-czf", "\(folder)/trial", "text"])

@@ -11,6 +11,8 @@ struct OffsiteRemote {
     private let configuration: String?
     /// A private directory that the caller removes.
     private let scratch: String
+    /// Gets the output of a program that has failed. That may quote credentials, so it must stay on this machine.
+    var log: (String) -> Void = { printError($0) }
 
     /// Without a `configuration` file, rclone uses the caller's own settings.
     init(configuration: String?, scratch: String, secondsMax: Int = 2 * 3600) throws {
@@ -106,9 +108,10 @@ struct OffsiteRemote {
         let result: SubprocessResult = try Subprocess.attempt(
             arguments, environment: environment, timeoutSeconds: secondsMax)
         guard result.status == 0 else {
-            let lines: ArraySlice<Substring> = result.output.split(whereSeparator: \.isNewline).suffix(2)
+            log(String(result.output.split(whereSeparator: \.isNewline).suffix(2).joined(separator: " ").suffix(2000)))
             throw CommandFailure(
-                "\(arguments.prefix(2).joined(separator: " ")): \(lines.joined(separator: " ").suffix(600))")
+                "\(arguments.prefix(2).joined(separator: " ")): "
+                    + OffsiteCause.words(for: result.output, status: result.status))
         }
         return result.output
     }

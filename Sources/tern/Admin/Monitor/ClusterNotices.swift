@@ -48,6 +48,7 @@ package struct ClusterNotices {
         }
         try await withdraw(proposal)
         printLine(Self.describe(settings).joined(separator: "\n"))
+        if settings.aliveURL != nil { printLine("Confirm at the dead man's switch that the test has arrived.") }
     }
 
     /// Lets a restored cluster go on with the settings of its original.
