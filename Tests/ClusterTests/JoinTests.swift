@@ -40,7 +40,8 @@ extension ClusterTests {
         let cluster = try cluster()
         let port = try Files.text("\(cluster.folder)/.tern/port").filter(\.isNumber)
         let text = try cluster.tern(
-            "kubeconfig", "--pki-dir", ".tern/pki", "--server", "\(host):\(port)", "--user", "somebody")
+            "kubeconfig", "--pki-dir", ".tern/pki", "--server", "\(host):\(port)", "--user", "somebody",
+            "--group", "guests")
         try Files.write(text, to: "\(cluster.folder)/other.kubeconfig", mode: 0o600)
         #expect(try cluster.kubectl("--kubeconfig", "other.kubeconfig", "auth", "whoami").contains("somebody"))
     }

@@ -107,7 +107,7 @@ def settings() -> list[Step]:
         workers("ctr=", 3, on="w2", own={"DIGEST": "$($ctr images ls | awk '/unused/ { print $3 }')"}, says="unused"),
         Holds("tern image list >images; grep hello images && ! grep unused images", on="w2"),
         Own("kubectl create namespace team"),
-        access("(umask 077; tern kubeconfig --user", 2, own={"shop": "team"}),
+        access("(umask 077; tern kubeconfig --user", own={"shop": "team"}),
         Holds("export KUBECONFIG=developer.conf; kubectl -n team get pods && ! kubectl get pods"),
         access("kubectl -n shop delete rolebinding", own={"shop": "team"}),
         Holds("! kubectl --kubeconfig developer.conf -n team get pods"),

@@ -16,7 +16,10 @@ extension ClusterIdentity {
 
 /// A kubeconfig with one cluster, one user and one context. No I/O.
 package enum Kubeconfig {
-    package static func text(authorityPEM: String, _ admin: IssuedCertificate, server: String) -> String {
+    package static func text(
+        authorityPEM: String, _ admin: IssuedCertificate, server: String, user: String? = nil, namespace: String? = nil
+    ) -> String {
+        let entry: String = user.map { Go.quote($0) } ?? Administrator.name
         func base64(_ text: String) -> String { Base64.encode(Array(text.utf8)) }
         return """
             apiVersion: v1
@@ -28,7 +31,7 @@ package enum Kubeconfig {
                 server: \(server)
                 certificate-authority-data: \(base64(authorityPEM))
             users:
-            - name: tern-admin
+            - name: \(entry)
               user:
                 client-certificate-data: \(base64(admin.certificatePEM))
                 client-key-data: \(base64(admin.keyPEM))
@@ -36,7 +39,7 @@ package enum Kubeconfig {
             - name: tern
               context:
                 cluster: tern
-                user: tern-admin
+                user: \(entry)\(namespace.map { "\n    namespace: \(Go.quote($0))" } ?? "")
 
             """
     }
