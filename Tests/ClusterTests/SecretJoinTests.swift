@@ -57,12 +57,13 @@ struct SecretJoinTests {
         #expect(Shell.run("test -e \(cluster.folder)/1 || echo untouched") == "untouched\n")
     }
 
-    @Test func `the same command makes one cluster, which answers to the secret only until it expires`() throws {
+    @Test func `the same command makes one cluster, which answers to the secret only until all masters have joined`()
+        throws
+    {
         defer { cluster.remove() }
         makeSecrets()
         try found()
-        try restoreCopy()
-        try expire()
+        try requireEnd()
     }
 
     private func found() throws {
@@ -85,7 +86,9 @@ struct SecretJoinTests {
         // Without systemd the command ends before the master runs, as after a crash.
         try require("then repeat this command", in: "1.log")
         cluster.start(1)
-        #expect(cluster.tern(1, words(1)).contains("Masters can join with the secret"), "\(cluster.log(1))")
+        #expect(cluster.tern(1, words(1)).contains("The secret ends when"), "\(cluster.log(1))")
+        try requireTwoHours()
+        try restoreCopy()
         for machine in [2, 3] {
             try require("Start the master as root", in: "\(machine).log")
             cluster.start(machine)
@@ -106,20 +109,22 @@ struct SecretJoinTests {
         #expect(!cluster.tern(4, "token list @").contains("' secret"))
     }
 
-    private func expire() throws {
+    private func requireTwoHours() throws {
         let tokens: [Substring] = cluster.tern(1, "token list @").split(separator: "\n")
         let id: Substring = try #require(tokens.first { $0.contains("the masters' secret") }).prefix(6)
         let token: String = "kubectl -n kube-system get secret bootstrap-token-\(id)"
         let times: String = "-o 'go-template={{.metadata.creationTimestamp}} {{.data.expiration | base64decode}}'"
         let minutes = "read a b; echo $((($(date -d $b +%s) - $(date -d $a +%s) + 150) / 300 * 5))"
         #expect(Shell.run("\(cluster.inside("\(token) \(times)")) | { \(minutes); }") == "120\n")
-        let patch: String = "-p '{\"stringData\": {\"expiration\": \"2020-01-01T00:00:00Z\"}}'"
-        #expect(cluster.run("\(token.replacing(" get ", with: " patch ")) \(patch)").contains("patched"))
-        let proof: String = cluster.inside("kubectl -n kube-system get configmap tern-proof-\(id)")
-        try #require(Shell.succeeds("\(proof) 2>&1 | grep NotFound"))
+    }
 
+    private func requireEnd() throws {
+        let proofs: String = cluster.inside("kubectl -n kube-system get configmaps -o name")
+        try #require(Shell.succeeds("test $(\(proofs) | grep -c tern-proof-) = 1"))
         for machine in [1, 2] { #expect(cluster.tern(machine, words(machine)).contains("the cluster has 3 masters")) }
-        #expect(cluster.run(token).contains("NotFound"), "a repeated command must not renew the secret")
+        let tokens: String = cluster.tern(1, "token list @")
+        #expect(!tokens.contains("the masters' secret"), "a repeated command must not renew the secret")
+        #expect(tokens.contains("the workers' secret"))
 
         cluster.stop(1, "KILL")
         Shell.remove("\(cluster.folder)/1")

@@ -125,17 +125,13 @@ def drill(servers: Servers) -> None:
 
 
 def reinstall(servers: Servers) -> None:
-    """The first master gets a new system and the same file. It joins the cluster, and founds no second one."""
-    first = servers.desk
-    authority = (first.root / "var/lib/tern/pki/ca.crt").read_text()
+    """The first master gets a new system and the same file. The secret has ended, so it gets no keys, and waits."""
+    first, second = servers.machines[:2]
     servers.install(first, servers.seed)
     first.boot()
-    servers.wait_for_cloud_init([first])
-    if (first.root / "var/lib/tern/pki/ca.crt").read_text() != authority:
-        raise Failure("the reinstalled machine has founded a second cluster")
-    servers.wait_for_output(first, "the cluster has 3 masters")
-    servers.wait_for_nodes(servers.machines)
-    capture(servers)
+    servers.wait_for_output(first, f"{second.address}:6443 runs a master that does not know this secret")
+    if (first.root / "var/lib/tern/pki/ca.crt").exists():
+        raise Failure("the reinstalled machine has got the keys, or has founded a second cluster")
 
 
 # The phases after `cloud-init` use its cluster.

@@ -1,5 +1,5 @@
-// Chooses the address by which other machines reach this one, if the operator gives none: the address in the network of
-// the master that this machine joins, otherwise the address of the interface with the default route. No I/O.
+// Chooses the address by which other machines reach this one, if the operator gives none: the address from which the
+// kernel reaches the master that this machine joins, otherwise that of the default route's interface. No I/O.
 import API
 
 package struct AddressChoice: Sendable {
@@ -29,10 +29,14 @@ package struct AddressChoice: Sendable {
     }
 
     /// Chooses this machine's address for reaching `master`. If `master` is nil, chooses an address of `family`.
+    /// `source` is the kernel's choice for `master`, which counts unless it is a loopback, shared or excluded address.
     /// Returns nil if there is no clear choice.
-    package func address(towards master: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
+    package func address(
+        towards master: IPAddress? = nil, source: IPAddress? = nil, family: IPFamily = .v4
+    ) -> IPAddress? {
         let family = master?.family ?? family
         let usable = usable(family)
+        if usable.contains(where: { $0.address == source }) { return source }
         if let master, let sameNetwork = usable.first(where: { $0.network.contains(master) }) {
             return sameNetwork.address
         }
@@ -44,11 +48,11 @@ package struct AddressChoice: Sendable {
     /// address, `interface` the interface that it was on, and `master` the address of a master.
     ///
     /// The node keeps `current` while the machine has it, unless only a different address is in the master's network.
-    /// Otherwise the choice is an address in the master's network, then one on `interface`, then one on the interface
-    /// of the default route. `isSure` is false in the last case, because the cluster may not reach that address.
-    /// Returns nil if there is no such address.
+    /// Otherwise the choice is an address in the master's network, then one on `interface`, then the kernel's `source`,
+    /// or one on the interface of the default route. `isSure` is false for the last two, because the cluster may
+    /// not reach that address. Returns nil if there is no such address.
     package func next(
-        after current: IPAddress?, on interface: String?, towards master: IPAddress?
+        after current: IPAddress?, on interface: String?, towards master: IPAddress?, source: IPAddress? = nil
     ) -> (address: IPAddress, isSure: Bool)? {
         let family = current?.family ?? master?.family ?? .v4
         let usable = usable(family)
@@ -59,7 +63,8 @@ package struct AddressChoice: Sendable {
         if let preferred = sameNetwork.first ?? usable.first(where: { $0.interface == interface }) {
             return (preferred.address, true)
         }
-        return usable.first { $0.interface == defaultInterface(family) }.map { ($0.address, false) }
+        let routed: Candidate? = usable.first { $0.address == source }
+        return (routed ?? usable.first { $0.interface == defaultInterface(family) }).map { ($0.address, false) }
     }
 
     private func usable(_ family: IPFamily) -> [Candidate] {

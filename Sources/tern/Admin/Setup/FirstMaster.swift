@@ -24,6 +24,8 @@ package struct FirstMaster {
     package var masterFlags: [String] = []
     /// With a secret, the other machines join by it, and no commands are printed.
     var secret: ClusterSecret?
+    /// The number of masters that are listed with the secret, this one included.
+    var listedCount: Int = 1
     private let machine: MachineServices
     private let check: ServiceCheck
     /// The directory with the cluster's CAs and keys.
@@ -208,6 +210,7 @@ package struct FirstMaster {
         let settings = Self.settings(name: name, address: address, dataDirectory: machine.dataDir, flags: masterFlags)
         // Parses the flags now, so that invalid ones fail before anything is written.
         try check.require(.master, settings.flags)
+        try MachineAddress.requireSeparateRanges(settings)
         try Files.makeDirectory(machine.dataDir, mode: 0o700)
         try Files.makeDirectory(identity, mode: 0o700)
         try HardwareReport.disk(machine.dataDir)
@@ -236,8 +239,9 @@ package struct FirstMaster {
         var masterCommands: [String] = []
         printLine("The master is ready. kubectl: export KUBECONFIG=\(machine.configDir)/kubeconfig")
         if let secret {
-            try await connection.accept(secret, identity: identity)
-            printLine("Masters can join with the secret for 2 hours, and workers with theirs for 24 hours.")
+            try await connection.accept(secret, masterCount: listedCount, identity: identity)
+            printLine(
+                "The secret ends when all listed masters have joined, or in 2 hours. The workers' ends in 24 hours.")
             return ["isReady": true]
         }
         printLine("")

@@ -112,18 +112,20 @@ extension ClusterConnection {
     }
 
     /// Lets machines join with the masters' `secret`, and with the workers' that follows from it. Objects that an
-    /// interrupted command has made stay as they are.
-    func accept(_ secret: ClusterSecret, identity: String) async throws {
+    /// interrupted command has made stay as they are. The masters' secret ends once `masterCount` masters have joined.
+    func accept(_ secret: ClusterSecret, masterCount: Int, identity: String) async throws {
         let hash: String = try await authorityHash()
         let lifetimes: [(ClusterSecret, Int64)] = [
             (secret.forWorkers, BootstrapTokenSecret.workerSeconds), (secret, MasterTicket.secondsDefault)
         ]
         for (secret, seconds) in lifetimes {
-            let token: JSON = try await ensure(
-                .secrets,
-                BootstrapTokenSecret.object(
-                    secret.token, expiration: Timestamp.text(Timestamp.nowSeconds() + Double(seconds)),
-                    description: "the \(secret.role.rawValue)s' secret", joinsWorkers: secret.role == .worker))
+            var object: JSON = BootstrapTokenSecret.object(
+                secret.token, expiration: Timestamp.text(Timestamp.nowSeconds() + Double(seconds)),
+                description: "the \(secret.role.rawValue)s' secret", joinsWorkers: secret.role == .worker)
+            if secret.role == .master {
+                object["stringData", BootstrapToken.masterCountKey] = .string("\(masterCount)")
+            }
+            let token: JSON = try await ensure(.secrets, object)
             if let key = secret.identityKey {
                 for (resource, object) in try ticket(secret.tokenID, key: key, token: token, identity: identity) {
                     _ = try await ensure(resource, object)

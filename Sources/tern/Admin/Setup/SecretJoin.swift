@@ -130,7 +130,7 @@ package struct SecretJoin {
         var master = try FirstMaster(machine, check: check)
         (master.name, master.advertiseAddress, master.names) = (place.name, place.address, names)
         (master.workerOptions, master.masterFlags) = (mastersRunPods ? workerOptions : nil, masterFlags)
-        master.secret = secret
+        (master.secret, master.listedCount) = (secret, rollCall.entries.count)
         if try await master.run().tree["isReady"] == true { try progress.record(.joined) }
     }
 

@@ -45,7 +45,8 @@ package enum MachineAddress {
             return address.description
         }
         let choice = try choice(excluding: excludedRanges)
-        guard let address = choice.address(towards: try peerHost.flatMap { try lookUp($0) }, family: family) else {
+        let peer: IPAddress? = try peerHost.flatMap { try lookUp($0) }
+        guard let address = choice.address(towards: peer, source: peer.flatMap(source), family: family) else {
             throw CommandFailure(
                 "this machine has several addresses: name the one for the cluster, --advertise-address")
         }
@@ -87,11 +88,11 @@ package enum MachineAddress {
         return candidates
     }
 
-    private static func address(_ pointer: UnsafeMutablePointer<sockaddr>?) -> IPAddress? {
+    static func address(_ pointer: UnsafeMutablePointer<sockaddr>?) -> IPAddress? {
         guard let pointer else { return nil }
         // The byte range of the address within `sockaddr_in` or `sockaddr_in6`; see ip(7) and ipv6(7).
         let byteRange: Range<Int>
-        switch pointer.pointee.sa_family {
+        switch UnsafeRawPointer(pointer).load(as: sa_family_t.self) {
         case sa_family_t(AF_INET): byteRange = 4..<8
         case sa_family_t(AF_INET6): byteRange = 8..<24
         default: return nil

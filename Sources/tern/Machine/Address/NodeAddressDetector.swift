@@ -34,14 +34,19 @@ package struct NodeAddressDetector {
         }
         let next: IPAddress?
         do {
-            next = try MachineAddress.choice(excluding: excludedRanges).next(
-                after: saved, on: nil, towards: masterAddress())?.address
+            next = try self.next(in: try MachineAddress.choice(excluding: excludedRanges), after: saved, on: nil)?
+                .address
         } catch is UnknownHost { next = nil }
         if let next, next != saved { try Files.write(next.description, to: file) }
         return (next ?? saved).description
     }
 
-    private func masterAddress() throws -> IPAddress? { try master.flatMap { try MachineAddress.lookUp($0.host) } }
+    private func next(
+        in choice: AddressChoice, after current: IPAddress?, on interface: String?
+    ) throws -> (address: IPAddress, isSure: Bool)? {
+        let peer: IPAddress? = try master.flatMap { try MachineAddress.lookUp($0.host) }
+        return choice.next(after: current, on: interface, towards: peer, source: peer.flatMap(MachineAddress.source))
+    }
 
     /// Returns once the machine has lost `currentAddress` and has a replacement. An uncertain replacement counts only
     /// after `uncertainChecksMax` checks, because the old address may return (for example after a cable change) and
@@ -60,8 +65,7 @@ package struct NodeAddressDetector {
                 }
                 checksWithoutAddress += 1
                 guard
-                    let next = choice.next(
-                        after: IPAddress(currentAddress), on: interface, towards: try masterAddress()),
+                    let next = try next(in: choice, after: IPAddress(currentAddress), on: interface),
                     next.isSure || checksWithoutAddress >= Self.uncertainChecksMax
                 else { continue }
                 logger.notice("the address changed from \(currentAddress) to \(next.address); restarting the worker")

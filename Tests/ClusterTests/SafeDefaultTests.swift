@@ -1,0 +1,152 @@
+// One master of the real program, without systemd: what it gives and refuses when no option says otherwise.
+import System
+import TestSupport
+import Testing
+
+@Suite(
+    .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),
+    .timeLimit(.minutes(10)))
+struct SafeDefaultTests {
+    private let cluster = InstalledCluster()
+
+    private func found(_ flags: String = "") async throws {
+        let command = "init --name m1 --advertise-address 10.99.0.1 @ -- --bind-address 10.99.0.1 \(flags)"
+        _ = cluster.tern(1, command)
+        cluster.start(1)
+        try #require(cluster.tern(1, command).contains("The master is ready"), "\(cluster.log(1))")
+    }
+
+    /// Returns the command's messages. The kubeconfig is in the file `name`.
+    private func grant(_ words: String, as name: String) -> String {
+        let command = "\(TernProgram.command) kubeconfig \(words) \(cluster.places(1))"
+        return Shell.run("\(cluster.inside(command)) 2>&1 >\(cluster.folder)/\(name)")
+    }
+
+    private func kubectl(_ words: String, as name: String) -> String {
+        cluster.run("kubectl --kubeconfig \(cluster.folder)/\(name) \(words)")
+    }
+
+    @Test func `a kubeconfig for a namespace gives that namespace, until it is revoked or expires`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        #expect(grant("--user ann", as: "none").contains("--user needs rights"))
+        #expect(grant("--user ann --namespace shop", as: "first").contains("delete rolebinding tern:access:ann"))
+        #expect(kubectl("run web --image web", as: "first").contains("created"))
+        #expect(kubectl("auth can-i list pods.metrics.k8s.io", as: "first").hasSuffix("yes\n"))
+        let root = #"{"spec":{"volumes":[{"name":"root","hostPath":{"path":"/"}}]}}"#
+        for options in ["--privileged", "--overrides '\(root)'", #"--overrides '{"spec":{"hostPID":true}}'"#] {
+            #expect(kubectl("run out --image web \(options)", as: "first").contains("violates PodSecurity"))
+        }
+        for words in [
+            "label namespace shop pod-security.kubernetes.io/enforce-", "-n kube-system get secrets", "get nodes",
+            "create rolebinding more --clusterrole admin --serviceaccount shop:default",
+            "--as system:serviceaccount:shop:default get nodes"
+        ] { #expect(kubectl(words, as: "first").contains("forbidden"), "\(words)") }
+
+        #expect(cluster.run("kubectl -n shop delete rolebinding tern:access:ann").contains("deleted"))
+        #expect(kubectl("get pods", as: "first").contains("forbidden"))
+        _ = grant("--user ann --namespace shop --ttl 1h", as: "second")
+        #expect(kubectl("get pods", as: "second").contains("web") && kubectl("get pods", as: "first").contains("forb"))
+        _ = grant("--user bob --namespace shop --ttl 1s", as: "short")
+        try await eventually("the certificate expires") {
+            kubectl("get pods", as: "short").contains("must be logged in")
+        }
+
+        for (setup, reason) in [
+            ("-n NS run old --image web --privileged", "existing pods in namespace"),
+            ("label namespace NS pod-security.kubernetes.io/enforce=privileged", "allows privileged pods"),
+            ("create clusterrolebinding NS --clusterrole view --serviceaccount NS:default", "rights elsewhere"),
+            (
+                "-n NS create rolebinding all --clusterrole cluster-admin --serviceaccount NS:ci",
+                "switch Pod Security off"
+            )
+        ] {
+            let name = "open-\(reason.count)-\(setup.count)"
+            _ = cluster.run("kubectl create namespace \(name)")
+            try await eventually(setup) {
+                !cluster.run("kubectl \(setup.replacing("NS", with: name))").contains("Error")
+            }
+            let answer = grant("--user eve --namespace \(name)", as: "none")
+            #expect(answer.contains(reason), "\(answer)")
+        }
+        #expect(grant("--user eve --namespace kube-system", as: "none").contains("controls the cluster"))
+        #expect(!cluster.run("kubectl get rolebindings -A").contains("tern:access:eve"))
+    }
+
+    @Test func `no namespace is given where Pod Security is off`() async throws {
+        defer { cluster.remove() }
+        try await found("--disable-admission-plugins PodSecurity")
+        #expect(grant("--user ann --namespace shop", as: "none").contains("do not enforce Pod Security"))
+        #expect(!cluster.run("kubectl get rolebindings -A").contains("tern:access"))
+    }
+
+    @Test func `the only master does not start empty, whatever is left of its store, and a backup brings it back`()
+        async throws
+    {
+        defer { cluster.remove() }
+        try await found()
+        _ = cluster.run("kubectl create configmap kept")
+        let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")
+        let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
+        let store = "\(cluster.folder)/1/data/store"
+        for loss in ["rm -r raft.* state.sqlite*", "find . -type f -exec truncate -s 0 {} +", "rm -rf ./*"] {
+            cluster.stop(1, "KILL")
+            #expect(Shell.run("cd \(store) && \(loss) && rm \(cluster.folder)/m1.log") == "")
+            cluster.start(1)
+            try await eventually("it refuses after: \(loss)", logs: cluster.folder) {
+                cluster.log(1).contains("restore a backup")
+            }
+            #expect(cluster.log(1).contains("tern remove m1 --local"))
+        }
+        cluster.stop(1, "KILL")
+        #expect(cluster.tern(1, "restore \(file) --yes @").contains("revision"))
+        cluster.start(1)
+        try await eventually("the objects are back", logs: cluster.folder) {
+            cluster.run("kubectl get configmaps").contains("kept")
+        }
+    }
+
+    @Test(.enabled(if: Shell.find("rclone") != nil && Shell.find("age") != nil, "needs rclone and age"))
+    func `a credential in rclone's message reaches only the master's log`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        let folder = cluster.folder
+        let remotes = "[near]\ntype = local\n[far]\ntype = webdav\nurl = http://127.0.0.1:9/needle-of-a-password\n"
+        try Files.write(remotes, to: "\(folder)/rclone")
+        _ = Shell.run("age-keygen -o \(folder)/key")
+        let options = "--rclone-config \(folder)/rclone --recipient $(age-keygen -y \(folder)/key) @"
+        let trial = cluster.tern(1, "offsite enable far:backups \(options)")
+        #expect(trial.contains("the remote refuses the connection") && !trial.contains("needle"), "\(trial)")
+        #expect(cluster.log(1).contains("needle"))
+
+        #expect(cluster.tern(1, "offsite enable near:\(folder)/near \(options)").contains("read it back"))
+        try Files.makeDirectory("\(folder)/bin")
+        try Files.write("#!/bin/sh\necho sig=needle; exit 7\n", to: "\(folder)/bin/rclone", mode: 0o755)
+        #expect(cluster.tern(1, "offsite run @").contains("sig=needle"))
+        let status = cluster.run("kubectl get --raw /tern/status")
+        #expect(status.contains("it ended with status 7") && !status.contains("needle"), "\(status)")
+    }
+
+    @Test func `a new cluster's ranges must not overlap a network of the machine`() {
+        defer { cluster.remove() }
+        _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")
+        let command = "init --name m1 --advertise-address 10.99.0.1 @"
+        #expect(cluster.tern(1, command).contains("10.244.0.0/16 overlaps the network 10.244.7.0/24"))
+        let pods = "-- --cluster-cidr 172.20.0.0/16"
+        #expect(cluster.tern(1, "\(command) \(pods) --service-cluster-ip-range 10.99.0.0/16").contains("overlaps"))
+        #expect(cluster.tern(1, "\(command) \(pods)").contains("This machine is set up"))
+    }
+
+    @Test func `a machine with an address of 32 bits joins from the address that reaches the master`() {
+        defer { cluster.remove() }
+        let network = [
+            "link add public type veth peer private", "link set public up", "link set private up",
+            "addr add 192.0.2.7/24 dev public", "route add default via 192.0.2.1", "addr add 10.7.0.3/32 dev private",
+            "route add 10.7.0.1 dev private", "route add 10.7.0.0/16 via 10.7.0.1"
+        ]
+        #expect(network.map { cluster.run("ip \($0)") }.joined() == "")
+        let keys = "--token abcdef.0123456789abcdef --ca-hash sha256:\(String(repeating: "0", count: 64))"
+        let answer = cluster.tern(1, "join 10.7.0.2:6443 \(keys) --name w1 --dry-run @")
+        #expect(answer.contains("joins as the worker w1 at 10.7.0.3"), "\(answer)")
+    }
+}
