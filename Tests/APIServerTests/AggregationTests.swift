@@ -139,7 +139,7 @@ private let apiService: JSON = [
     }
 
     private func readiness(_ bench: PodBench) throws -> String {
-        String(decoding: try bench.server.curl("GET", "/readyz").body, as: UTF8.self)
+        try bench.server.curl("GET", "/readyz").body
     }
 
     private func checkDocuments(_ bench: PodBench, freshness: String) throws {
