@@ -45,7 +45,8 @@ extension Diagnosis {
 extension Finding {
     /// An upgrade may be the cure for these, or is not endangered by them.
     private static let upgradable: [FindingName] = [
-        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck, .volumeOverSize
+        .twoMasters, .masterDiskSlow, .masterCertificateExpires, .loopStuck, .volumeOverSize, .cacheBehind,
+        .dailyBackupFailed
     ]
 
     package init(_ finding: HealthFinding) {
