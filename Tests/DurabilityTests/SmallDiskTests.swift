@@ -1,8 +1,10 @@
 // A real ext4 file system of 192 MiB that fills up: deleting keys leads back to writes, and the files shrink.
 import Glibc
 import NIOCore
+import NetGRPC
 import Protobuf
 import System
+import TestDisk
 import TestSupport
 import Testing
 

@@ -77,7 +77,8 @@ private func whileFull(_ file: String, _ body: () throws -> Void) throws {
         var machine = disk.machine
         let next = put(800_000, &machine)
         try whileFull(directory.path + "/state.sqlite-wal") {
-            #expect(try !disk.state.writeIfRoom(next) && !disk.state.writeIfRoom(next))
+            let results = [try disk.state.writeIfRoom(next), try disk.state.writeIfRoom(next)]
+            #expect(results == [false, false])
         }
         // The next changes build on those that wait.
         try disk.state.write(put(10, &machine))
