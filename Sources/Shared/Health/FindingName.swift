@@ -166,8 +166,8 @@ package enum FindingName: String, CaseIterable, Sendable {
             .twoHistories, .restoredCopy, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable:
             .zero
         case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
-        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow, .volumeOverSize: .seconds(2)
-        case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster: .zero
+        case .masterReserveLow, .clusterReserveLow, .nodeReserveLow: .seconds(2)
+        case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster, .volumeOverSize: .zero
         case .masterFilesLost: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
