@@ -103,7 +103,7 @@ struct FiniteCluster {
         life.core.advance(to: now)
         host.measureDisk(life, now: now)
         repeat {
-            try host.writeLog(life)
+            try host.writeLog(life, now: now)
             guard let output = life.core.takeOutput() else { break }
             network += output.messages.map { (host.id, $0) }
             for (ticket, result) in output.outcomes { (waiting[ticket], outcomes[ticket]) = (nil, result) }

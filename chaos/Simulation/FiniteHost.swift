@@ -16,6 +16,8 @@ final class FiniteHost {
         var saves: [ReplicaSave] = []
         var pieces: [Save] = []
         var compaction: LogIndex?
+        /// After a full disk, the log's thread pauses until then.
+        var retryAt: Int64 = 0
         /// The size of the changes that wait in the store's backlog; nil if there are none.
         var backlogBytes: Int?
         var hasUnsyncedWrites: Bool = false
@@ -68,7 +70,8 @@ final class FiniteHost {
     }
 
     /// Does all work on the log for which the disk has room.
-    func writeLog(_ life: Life) throws(DiskError) {
+    func writeLog(_ life: Life, now: Int64) throws(DiskError) {
+        guard now >= life.retryAt else { return }
         try Self.unlessFull { () throws(DiskError) in
             if let index = life.compaction { try life.log.compact(to: index) }
         }
@@ -83,6 +86,7 @@ final class FiniteHost {
             }
             try life.log.prepare()
         }
+        if !life.saves.isEmpty { life.retryAt = now + 200 }
         let followsLeader: Bool = ![nil, id].contains(life.core.raft.leader)
         guard !life.pieces.isEmpty, life.core.limits.compactsEarly || followsLeader else { return }
         try state.store?.giveUpHistory()

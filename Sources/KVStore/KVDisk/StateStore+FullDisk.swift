@@ -31,7 +31,11 @@ extension StateStore {
         }
         let firstWhole: Revision = isLarge ? compacted.next : compacted
         changes.events = Self.thinned(changes.events, below: firstWhole, compacted: compacted)
-        try store(changes, leaving: compacted == changes.counters.revision ? 0 : lastReserve, &mutable)
+        // The last reserve is for changes that lead to free space.
+        let freesSpace: Bool =
+            compacted == changes.counters.revision
+            || changes.events.contains { $0.revision <= compacted && $0.events.contains { $0.kind == .delete } }
+        try store(changes, leaving: freesSpace ? 0 : lastReserve, &mutable)
         mutable.firstReadable = max(mutable.firstReadable, firstWhole)
     }
 
