@@ -44,7 +44,7 @@ struct FullDisks {
         let count: Int = isLarge || random.next() % 3 == 0 ? 1 : 3
         cluster = FiniteCluster(
             count: count, limits, sizes,
-            capacityBytes: limits.compactsEarly ? limits.budget.diskBytes / 4 * 5 : 200 * stepBytes,
+            capacityBytes: limits.budget.diskBytes / 4 * (limits.compactsEarly ? 5 : 4),
             seed: random.next())
         cluster.ignoresEarlyCompaction = planted == .compactsOnlyByAge
     }

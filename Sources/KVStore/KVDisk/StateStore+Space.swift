@@ -235,7 +235,7 @@ extension StateStore {
             try unlessFull { () throws(DiskError) in try fold(&mutable) }
             try deleteHistory(.zero..<mutable.folding.foldedRevision.next)
         }
-        guard isUrgent(mutable), try database.integer("PRAGMA auto_vacuum") == Self.incrementalVacuum else { return }
+        guard try database.integer("PRAGMA auto_vacuum") == Self.incrementalVacuum else { return }
         while try returnFreePages() > 0 {}
         try database.checkpoint()
     }
