@@ -153,6 +153,8 @@ extension RevisionEvents {
             follower.apply(.txn(Txn(success: [.put(Key("after"), [1])])))
             try follower.write()
         }
+        let needs = SpaceNeeds(isUrgent: false, budget: ReplicaLimits().budget)
+        while try follower.store?.freeSpace(needs) == true {}
         #expect(try follower.history(after: .zero, through: large).isEmpty)
     }
 

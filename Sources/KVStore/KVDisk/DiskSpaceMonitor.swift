@@ -51,7 +51,7 @@ package struct DiskSpaceMonitor: Sendable {
     /// database, and `unwrittenBytes` the size of the changes that it lacks.
     package mutating func update(_ space: DiskSpace, reusableBytes: Int, unwrittenBytes: Int = 0) -> Bool {
         func bounded(_ bytes: Int) -> Int { min(max(0, bytes), Self.bytesMax) }
-        let threshold: Int = bounded(bytesMin(of: space)), normal: Int = threshold + threshold / 4
+        let threshold: Int = min(bytesMin(of: space), 4 * Self.bytesMax), normal: Int = threshold + threshold / 4
         let available: Int = bounded(space.freeBytes) + bounded(reusableBytes) - bounded(unwrittenBytes)
         let wasLow: Bool = isLow
         isLow = threshold > 0 && available < (wasLow ? normal : threshold)
