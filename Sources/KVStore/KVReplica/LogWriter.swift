@@ -83,7 +83,6 @@ package final class LogWriter: Sendable {
 
     /// Runs `work` on the log's thread, before all saves, marks and compactions that are submitted later.
     func run(_ work: @escaping @Sendable () -> Void) {
-        queue.withLock { $0.otherCount += 1 }
         add(
             .other { [self] in
                 work()
@@ -94,6 +93,7 @@ package final class LogWriter: Sendable {
     private func add(_ step: Step) {
         let needsScheduling = queue.withLock { queue in
             queue.steps.append(step)
+            if case .other = step { queue.otherCount += 1 }
             defer { queue.isScheduled = true }
             return !queue.isScheduled
         }
@@ -284,6 +284,8 @@ extension LogWriter {
         queue.withLock { queue in
             guard queue.isHeld else { return }
             (queue.steps, queue.isScheduled, queue.generation) = (batch + queue.steps, false, queue.generation + 1)
+            // Those of the batch run again, even if they have run already.
+            queue.otherCount = queue.steps.count { if case .other = $0 { true } else { false } }
         }
     }
 
