@@ -72,6 +72,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var isNextRoundScheduled = false
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
     private var mayHaveLostItsDisk: Bool
+    let wasBlank: Bool
     /// Whether this member has an empty disk and is still asking the others whether it has taken part before.
     private(set) var awaitsFoundingCheck: Bool
     /// The data directory's founding mark; nil if it was created without one.
@@ -104,7 +105,7 @@ final class ReplicaLoop: @unchecked Sendable {
             mayHaveLostDisk: configuration.raft.isWitness || configuration.joins)
         var start = try folder.start()
         start.restored.lineage = LineageFile(configuration).read()
-        mayHaveLostItsDisk = start.restored.mayHaveLostItsDisk
+        (mayHaveLostItsDisk, wasBlank) = (start.restored.mayHaveLostItsDisk, start.restored.isBlank)
         (directory, openedStorage) = (folder.directory, (folder, start.state))
         stateStore = Mutex(start.state?.store)
         let settings = try PromiseMark.settings(configuration.raft, in: configuration.dataDirectory)
