@@ -56,7 +56,9 @@ package enum DriverAnnouncement {
     /// because existing volumes refer to them.
     package static func patchNode(_ node: JSON, removing driver: String) throws(VolumeError) -> JSON? {
         var ids = try nodeIDs(node)
-        return ids.removeValue(forKey: driver) == nil ? nil : patch(node, ids)
+        // In a ternary expression, `nil` would become JSON null.
+        guard ids.removeValue(forKey: driver) != nil else { return .none }
+        return patch(node, ids)
     }
 
     /// Returns a merge patch that sets the annotation to `ids`, the node ID by driver name. The `resourceVersion` makes
@@ -102,7 +104,8 @@ package enum DriverAnnouncement {
     package static func patchCSINode(_ csiNode: JSON, removing driver: String) -> JSON? {
         let entries = csiNode["spec", "drivers"]?.elements ?? []
         let others = entries.filter { $0["name"]?.string != driver }
-        return others.count == entries.count ? nil : patch(csiNode, others)
+        guard others.count < entries.count else { return .none }
+        return patch(csiNode, others)
     }
 
     private static func patch(_ csiNode: JSON, _ drivers: [JSON]) -> JSON {
