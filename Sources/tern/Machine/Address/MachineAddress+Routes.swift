@@ -1,6 +1,7 @@
 // Asks the kernel from which address it reaches another machine, and checks a new cluster's ranges against this
 // machine's networks.
 import API
+import CLinux
 import Glibc
 import NIOCore
 import Operations
