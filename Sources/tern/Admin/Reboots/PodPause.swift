@@ -28,27 +28,32 @@ struct PodPause: Sendable {
     /// Returns what has not stopped after `seconds`; nothing if all has. A worker of the release before stages answers
     /// at once, and stops its pods at the shutdown.
     mutating func stopPods(seconds: Int) async throws -> [String] {
-        let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
-        var (obstacles, hasMoreStages): ([String], Bool) = ([], true)
-        while hasMoreStages, obstacles.isEmpty {
-            stage = stage.map { $0 + 1 } ?? 0
-            _ = try await Wait(max(.seconds(2), deadline - .now)).showing("the pods have stopped").until {
-                obstacles = []
-                hasMoreStages = false
-                for (worker, answer) in await send(details) {
-                    switch answer {
-                    case .failure(let error): obstacles.append("\(worker): \(error)")
-                    case .success(let answer):
-                        hasMoreStages = hasMoreStages || answer["hasMoreStages"] == true
-                        guard let pods = answer["pods"]?.array?.compactMap(\.string) else { continue }
-                        obstacles.append(
-                            "\(worker) is stopping \(pods.isEmpty ? "pods" : pods.joined(separator: ", "))")
-                    }
-                }
-                return obstacles.isEmpty
-            }
+        var obstacles: [String] = []
+        stage = 0
+        _ = try await Wait(seconds: seconds).showing("the pods have stopped").until {
+            let progress = await self.progress()
+            obstacles = progress.obstacles
+            guard obstacles.isEmpty, progress.hasMoreStages else { return obstacles.isEmpty }
+            stage = stage.map { $0 + 1 }
+            obstacles = ["further pods have yet to stop"]
+            return false
         }
         return obstacles.sorted()
+    }
+
+    /// Repeats the order for the present stage.
+    private func progress() async -> (obstacles: [String], hasMoreStages: Bool) {
+        var (obstacles, hasMoreStages): ([String], Bool) = ([], false)
+        for (worker, answer) in await send(details) {
+            switch answer {
+            case .failure(let error): obstacles.append("\(worker): \(error)")
+            case .success(let answer):
+                hasMoreStages = hasMoreStages || answer["hasMoreStages"] == true
+                guard let pods = answer["pods"]?.array?.compactMap(\.string) else { continue }
+                obstacles.append("\(worker) is stopping \(pods.isEmpty ? "pods" : pods.joined(separator: ", "))")
+            }
+        }
+        return (obstacles, hasMoreStages)
     }
 
     /// Keeps the pods stopped while `body` runs. A renewal fails when its worker has gone down, as it should.

@@ -4,6 +4,7 @@ import API
 import Glibc
 import NodeHost
 import Pods
+import Polling
 import Program
 import System
 
@@ -57,12 +58,14 @@ package struct RebootOrder: Hashable, Sendable {
     /// Blocks until systemd has begun the shutdown.
     package static func carryOut(_ action: Action) throws {
         var order = RebootOrder()
-        let deadline = Clock.steady() &+ .seconds(Int64(patienceSeconds))
-        while let cause = try order.attempt(action) {
-            order.note(Clock.steady() < deadline ? .waiting : .refused, cause)
-            if order.state == .refused { throw CommandFailure("systemctl \(action.rawValue) is refused: \(cause)") }
-            sleep(2)
+        let hasBegun = try Wait(seconds: patienceSeconds, every: .seconds(2)).blocking {
+            guard let cause = try order.attempt(action) else { return true }
+            order.note(.waiting, cause)
+            return false
         }
+        if hasBegun { return }
+        order.note(.refused, order.cause)
+        throw CommandFailure("systemctl \(action.rawValue) is refused: \(order.cause)")
     }
 
     /// Returns why the shutdown has not begun. Before version 257, systemd lets root pass a blocking inhibitor.
