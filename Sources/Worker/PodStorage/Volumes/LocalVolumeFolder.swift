@@ -88,13 +88,13 @@ struct LocalVolumeFolder: Sendable {
         try Files.renameDurably(temporaryPath, as: directory(name))
     }
 
-    /// The kept volumes, oldest first.
+    /// The kept volumes, oldest first. Other files in that folder are left alone.
     func deleted() throws(FileError) -> [Deleted] {
         let all: [Deleted] = try Files.listIfPresent("\(path)/deleted").compactMap { entry in
             guard let dot = entry.lastIndex(of: "."), let seconds = Int64(entry[dot...].dropFirst()) else { return nil }
             return Deleted(name: String(entry[..<dot]), seconds: seconds)
         }
-        return all.sorted { ($0.seconds, $0.name) < ($1.seconds, $1.name) }
+        return all.filter { $0.name.hasPrefix("pvc-") }.sorted { ($0.seconds, $0.name) < ($1.seconds, $1.name) }
     }
 
     /// On a disk that is too full for that, the volume is erased: it would be the next to go anyway.
