@@ -39,26 +39,34 @@ def settle(cluster: Cluster) -> None:
 
 
 def tend(cluster: Cluster, lost: dict[str, Object]) -> None:
-    """Acts once on each volume that the verdict calls lost, but only if the operator's own step explains the loss."""
+    """Acts on each volume that the verdict calls lost, but only if the operator's own step explains the loss."""
     causes = cluster.data.checker.causes
     destroyed = {each.node for each in causes if isinstance(each, Destruction)}
     api = API(cluster[cluster.desk])
     try:
-        verdict, claims = api.call("GET", VERDICT), api.named(f"{CORE}/persistentvolumeclaims")
+        findings = [each for each in api.call("GET", VERDICT).get("findings", []) if each["name"] == "volume-lost"]
+        claims = api.named(f"{CORE}/persistentvolumeclaims") if findings else {}
+        volumes = api.named("/api/v1/persistentvolumes") if findings else {}
     except (Unanswered, json.JSONDecodeError):
         return  # The wait goes on, and fails if no answer comes.
-    for finding in (each for each in verdict.get("findings", []) if each["name"] == "volume-lost"):
+    for finding in findings:
         name = finding["subject"].removeprefix(f"{NAMESPACE}/")
-        if name in lost or name not in claims:
+        lost[name] = finding
+        if name not in claims or not is_missing(claims[name]):
             continue
-        lost[name], metadata = finding, claims[name]["metadata"]
-        owner = next((each["name"] for each in metadata.get("ownerReferences", [])), None)
-        if metadata.get("annotations", {}).get("volume.kubernetes.io/selected-node") in destroyed:
+        volume = volumes.get(claims[name]["spec"].get("volumeName", ""), {})
+        owner = next((each["name"] for each in claims[name]["metadata"].get("ownerReferences", [])), None)
+        if volume.get("metadata", {}).get("annotations", {}).get("tern.local/node") in destroyed:
             accept_loss(cluster, name)
         elif owner and any(isinstance(each, Restore) for each in causes):
             # A backup brings back a pod whose ephemeral volume has ended. The checker objects if the pod never went.
             cluster.record(f"kubectl delete pod {owner} -n {NAMESPACE}")
             cluster.data.call("DELETE", f"{CORE}/pods/{owner}", done=404)
+
+
+def is_missing(claim: Object) -> bool:
+    """The operator waits for a node that joins again, and for a rolled-back directory that counts as a fresh copy."""
+    return any(each.get("reason") == "DataMissing" for each in claim.get("status", {}).get("conditions") or [])
 
 
 def accept_loss(cluster: Cluster, claim: str) -> None:
@@ -69,7 +77,7 @@ def accept_loss(cluster: Cluster, claim: str) -> None:
     if claim == Group.DATABASE:
         eventually(has_event, 30)
         cluster.data.tell(Acceptance(time.time(), Group.DATABASE))
-    # Since the verdict, the files of a snapshot may have been taken, or an ephemeral claim may have gone with its pod.
+    # The verdict lags: an earlier acceptance may have taken effect, or an ephemeral claim may have gone with its pod.
     done = "no pod has found the data|there is no claim|is being deleted"
     cluster.run(cluster[cluster.desk], f"tern volume accept-loss {NAMESPACE}/{claim} --yes", done)
 
