@@ -205,7 +205,8 @@ extension StateStore {
     /// Rewrites a file that was made without `auto_vacuum`, after which it can shrink in steps. The copy passes through
     /// memory and the WAL, so this waits until the pages in use fit into both.
     private func convert(_ use: PageUse, _ budget: SpaceBudget) throws(DiskError) {
-        let bytesMax: Int = max(2 * database.sizes.walBytesMax, min(budget.quotaBytes, ReplicaLimits().stateBytesMax))
+        // The quota of `tern kv` says nothing about its memory, so there is a fixed limit too.
+        let bytesMax: Int = min(budget.historyBytesMax, 8 * database.sizes.walBytesMax)
         guard use.usedBytes <= bytesMax, database.allocateWAL(use.usedBytes + use.usedBytes / 16) else { return }
         try database.checkpoint()
         try database.execute("PRAGMA auto_vacuum=INCREMENTAL; VACUUM")
