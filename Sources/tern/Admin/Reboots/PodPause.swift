@@ -58,13 +58,18 @@ struct PodPause: Sendable {
 
     /// Keeps the pods stopped while `body` runs. A renewal fails when its worker has gone down, as it should.
     func holding(_ body: () async throws -> Void) async throws {
-        let renewals = Task { [self] in
-            while true {
-                try await Task.sleep(for: Self.renewal)
-                _ = await send(details)
+        let details: JSON = self.details
+        // Each has a task of its own, so that a worker that is off does not delay the renewals of the others.
+        let renewals: [Task<Void, any Error>] = workers.map { worker in
+            let single = PodPause([worker], machines)
+            return Task {
+                while true {
+                    try await Task.sleep(for: Self.renewal)
+                    _ = await single.send(details)
+                }
             }
         }
-        defer { renewals.cancel() }
+        defer { for renewal in renewals { renewal.cancel() } }
         try await body()
     }
 
