@@ -96,7 +96,7 @@ struct InstallTests {
         #expect(Shell.run("stat -c %a \(file)") == "600\n", "\(saved)")
         #expect(cluster.tern(1, "restore \(file) --yes @").contains("a master runs on"))
         for machine in 1...3 { cluster.stop(machine) }
-        let restored = cluster.tern(1, "restore \(file) @")
+        let restored = cluster.tern(1, "restore \(file) --yes @")
         #expect(restored.contains("restored") && restored.contains("This master's name is m1.\n"), "\(restored)")
         #expect(Shell.run("cd \(cluster.folder); cmp 1/\(Self.keys) 3/\(Self.keys) 2>&1") == "")
         cluster.start(1)

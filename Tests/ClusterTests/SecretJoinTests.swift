@@ -100,7 +100,7 @@ struct SecretJoinTests {
         #expect(cluster.run("ip addr add 10.99.0.4/24 dev lo") + cluster.run("ip addr add 10.99.0.5/24 dev lo") == "")
         let saved: String = cluster.tern(1, "backup \(cluster.folder)/backups --keep 1 @")
         let file: String = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
-        #expect(cluster.tern(4, "restore \(file) --advertise-address 10.99.0.4 @").contains("This is a copy"))
+        #expect(cluster.tern(4, "restore \(file) --yes --advertise-address 10.99.0.4 @").contains("This is a copy"))
         cluster.start(4)
         defer { cluster.stop(4) }
         let joining = begin(words(5, masters: "10.99.0.4,10.99.0.5"), log: "5.log")

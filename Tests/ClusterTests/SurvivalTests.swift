@@ -103,8 +103,10 @@ struct SurvivalTests {
         #expect(cluster.run("kubectl get --raw /metrics").contains("tern_offsite_backup{state=\"failed\"} 1"))
         cluster.stop(1, "KILL")
         _ = Shell.run("cd \(folder); flock 1/data/offsite sh -c 'rm -r far 1/data; mv saved far'")
-        #expect(cluster.tern(1, "restore \(remote) --identity-file \(folder)/other @").contains("no identity matched"))
-        #expect(cluster.tern(1, "restore \(remote) --identity-file \(folder)/key @").contains("restored"))
+        #expect(
+            cluster.tern(1, "restore \(remote) --identity-file \(folder)/other --yes @").contains("no identity matched")
+        )
+        #expect(cluster.tern(1, "restore \(remote) --identity-file \(folder)/key --yes @").contains("restored"))
         cluster.start(1)
         #expect(Shell.succeeds(cluster.inside("kubectl get secret kept")), "\(cluster.log(1))")
         #expect(cluster.tern(1, "offsite run @").contains("tern offsite resume"))

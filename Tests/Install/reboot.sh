@@ -82,7 +82,7 @@ spec:
         tolerations: [{key: node.kubernetes.io/not-ready, effect: NoExecute, tolerationSeconds: 1},
           {key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: 1}]}
 YAML
-kubectl rollout status deployment/data deployment/cache --timeout=180s
+for each in data cache; do kubectl rollout status deployment/$each --timeout=180s; done
 kubectl wait pod/bare --for=condition=Ready --timeout=60s
 kept=$(keepers)
 # This one comes back to the cordoned node after each eviction.
