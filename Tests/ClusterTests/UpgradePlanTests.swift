@@ -82,10 +82,13 @@ import Testing
 
     @Test func `a learner that is off blocks no upgrade of three voters`() throws {
         var plan = try plan((1...4).map { master($0, Self.old) })
+        let members = (1...4).map { number -> JSON in
+            ["name": .string("m\(number)"), "role": .string(number == 4 ? "learner" : "voter")]
+        }
         let masters = (1...4).map { number in
             var facts = MasterFacts(
                 name: "m\(number)", host: "", metrics: number == 4 ? nil : MetricsText("etcd_server_has_leader 1"))
-            if number < 4 { facts.status = ["members": [["name": "m4", "role": "learner"]]] }
+            if number < 4 { facts.status = ["members": .array(members)] }
             return facts
         }
         plan.diagnose(masters: masters, nodes: [], now: 0)

@@ -98,7 +98,7 @@ package final class NodeView: Sendable {
         labels = json.labels
         taints = (json["spec", "taints"]?.elements ?? []).map { TimedTaint($0) }
         unschedulable = json["spec", "unschedulable"]?.bool ?? false
-        hasTurnCordon = TurnCordon.isSet(on: json)
+        hasTurnCordon = json["metadata", "annotations", "tern.local/cordoned-for-turn"] != nil
         let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
         podFamilies = podCIDRs.map { CIDR($0)?.family }
