@@ -132,9 +132,8 @@ package final class MasterNode: Sendable {
             try Tracer($0, service: "tern-master", instance: configuration.name, group: group, logger: logger)
         }
         tracer?.count(in: metrics)
-        settings.tracer = tracer
         watchdog = LoopWatchdog(configuration, replica, logger)
-        settings.monitor = watchdog.monitor
+        (settings.tracer, settings.monitor) = (tracer, watchdog.monitor)
         clientDisconnector = ClientDisconnector(replica, peers, health, logger)
         settings.terms = { [clientDisconnector] in clientDisconnector.term(hearing: $0) }
         if let encryption { settings.plugins = { encryption.health } }
