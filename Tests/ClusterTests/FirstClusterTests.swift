@@ -28,7 +28,7 @@ struct FirstClusterTests {
             // Another user may not be able to reach the build's folder.
             _ = Shell.run("chmod 777 \(folder); install -m 755 \(TernProgram.command) \(folder)/tern")
             defer {
-                #expect(attempt("down --remove") == "")
+                #expect(attempt("down --remove --yes") == "")
                 #expect(Shell.run("ls -l /proc/[0-9]*/exe 2>&1 | grep \(folder)") == "[exit 1]\n")
                 Shell.remove(folder)
             }
