@@ -14,7 +14,8 @@ extension Laws {
 
     private func surge(of deployment: JSON) -> Int {
         guard let surge = deployment["spec", "strategy", "rollingUpdate", "maxSurge"] else { return 0 }
-        return surge.int.map { Int($0) } ?? (deployment.number("spec", "replicas") + 3) / 4
+        let percent: Int = surge.string.flatMap { Int($0.dropLast()) } ?? 0
+        return surge.int.map { Int($0) } ?? (deployment.number("spec", "replicas") * percent + 99) / 100
     }
 
     /// The largest size that a cache can still show.
