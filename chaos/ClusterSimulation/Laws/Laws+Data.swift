@@ -67,11 +67,13 @@ extension Laws {
     }
 
     private func checkData(of pod: JSON) {
-        // An ephemeral claim ends with its pod.
+        // An ephemeral claim ends with its pod, and the next pod of a StatefulSet gets another one of the same name.
         guard let claim = pod.claim, truth.object(uid: pod.uid) != nil else { return }
         let volume: String? = truth.volume(ofClaim: claim)?.uid
-        if data.volumes[claim] == nil { data.volumes[claim] = volume }
-        guard volume == nil || volume != data.volumes[claim] else { return }
+        let isEphemeral: Bool = pod["spec", "volumes"]?.elements.contains { $0["ephemeral"] != nil } ?? false
+        let key: String = isEphemeral ? "\(pod.uid)/\(claim)" : claim
+        if data.volumes[key] == nil { data.volumes[key] = volume }
+        guard volume == nil || volume != data.volumes[key] else { return }
         broken(.dataStays, about: pod.name, "\(pod.name) runs, and the volume of the claim \(claim) is gone")
     }
 
