@@ -65,7 +65,14 @@ private func whileFull(_ file: String, _ body: () throws -> Void) throws {
         try disk.state.write(put(400_000, &machine))
         let log = directory.path + "/state.sqlite-wal"
         try whileFull(log) {
-            try disk.state.write(put(200_000, &machine))
+            let next = put(200_000, &machine)
+            #expect(throws: DiskError.self) { try disk.state.write(next) }
+            var waited = 0
+            try disk.state.write(next) {
+                waited += 1
+                return waited < 20
+            }
+            #expect(waited == 1)
         }
         #expect(try disk.state.checkpoint() == machine.appliedIndex)
     }
@@ -77,11 +84,16 @@ private func whileFull(_ file: String, _ body: () throws -> Void) throws {
         var machine = disk.machine
         let next = put(800_000, &machine)
         try whileFull(directory.path + "/state.sqlite-wal") {
-            let results = [try disk.state.writeIfRoom(next), try disk.state.writeIfRoom(next)]
-            #expect(results == [false, false])
+            var waited = 0
+            #expect(throws: DiskError.self) {
+                try disk.state.write(next) {
+                    waited += 1
+                    return waited < 20
+                }
+            }
+            #expect(waited == 20)
         }
-        // The next changes build on those that wait.
-        try disk.state.write(put(10, &machine))
+        try disk.state.write(next)
         #expect(try disk.state.checkpoint() == machine.appliedIndex)
         #expect(
             try disk.state.history(after: Revision(1), through: machine.revision).last?.revision == machine.revision)

@@ -64,8 +64,6 @@ package struct EventWindow: Sendable {
     package static let bytesMaxDefault = 16 << 20
     /// The number of revisions in a full block.
     static let blockMax = 128
-    /// A dropped revision up to this size stays in memory until its block goes, because freeing it may copy the block.
-    private static let lingeringBytesMax: Int = 16 << 10
     private var revisionsMax = EventWindow.revisionsMaxDefault
     private var bytesMax = EventWindow.bytesMaxDefault
     /// The window contains all changes after this revision.
@@ -134,9 +132,7 @@ package struct EventWindow: Sendable {
     /// Drops the oldest revision. If that uses up the first block, the block is removed and returned.
     @discardableResult
     private mutating func dropFirst() -> [RevisionEvents]? {
-        let itemBytes: Int = blocks[0][head].bytes
-        bytes -= itemBytes
-        if itemBytes > Self.lingeringBytesMax { blocks[0][head].events = [] }
+        bytes -= blocks[0][head].bytes
         floor = floor.next
         count -= 1
         head += 1

@@ -124,9 +124,6 @@ extension StateMachine {
             first -= 1
         }
         window = EventWindow(floor: expected)
-        for item in history[first...] {
-            window.append(item)
-            if item.revision > compactRevision { historySizes.add(item.revision, bytes: item.bytes) }
-        }
+        for item in history[first...] { window.append(item) }
     }
 }

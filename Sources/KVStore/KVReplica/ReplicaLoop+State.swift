@@ -73,8 +73,7 @@ extension ReplicaLoop {
             loaded.store, at: core.state.revision, eventLoop,
             checkpointMilliseconds: configuration.checkpointMilliseconds, syncs: metrics.stateSyncs,
             durable: { [self] index in core.stateDurable(at: index) },
-            failed: { [self] error in stateWriteFailed(error) })
-        stateWriter?.isPaused = fileWatch.trouble != nil
+            failed: { [self] error in fatal("\(error)") })
         if let damage = loaded.damage {
             configuration.logger.error(
                 "the state is damaged: nothing is served until the leader has sent a snapshot",
