@@ -108,6 +108,7 @@ struct ShutdownPlanTests {
         _ = stage.life.finished(.containerKilled(name: "c", id: "c1", stage.containers[0]), now: stage.now)
         stage.settle()
         #expect(stage.takeLog().last == "stop sandbox" && stage.releases == 1 && !stage.life.holdsVolumes)
+        #expect(stage.status["containerStatuses"]?.elements.first?["state", "waiting"] != nil, "\(stage.status)")
         if boots { stage.life = PodLife(pod: pod, hostIPs: [], now: stage.now) } else { stage.life.resume() }
         stage.observe()
         stage.settle()
