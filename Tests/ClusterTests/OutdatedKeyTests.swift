@@ -52,7 +52,7 @@ struct OutdatedKeyTests {
         expectRefusal(keys("replace service-accounts", on: 2), "run 'tern keys finish service-accounts' on m1")
         let status = keys("status")
         let remedy = try #require(status.firstMatch(of: /m2 has other keys: 'tern keys (.*)'/), "\(status)").output.1
-        let repaired = keys(String(remedy))
+        let repaired = keys("\(remedy) --yes")
         #expect(repaired.contains("master m2") && !repaired.contains("[exit"), "\(repaired)")
         #expect(Shell.run("cmp \(folder)/1/data/pki/sa.key \(folder)/2/data/pki/sa.key") == "")
     }

@@ -55,19 +55,21 @@ struct HeapReleaseTests {
     {
         let (size, page) = (100 << 10, Int(getpagesize()))
         // Other tests may grow the heap or take the blocks meanwhile.
-        try await eventually("most free blocks are released") {
+        try await eventually("most pages of the free blocks are released") {
             let blocks: [UnsafeMutableRawPointer] = (0..<200).map { _ in malloc(size) }
             for block in blocks { memset(block, 7, size) }
             let (kept, freed) = (stride(from: 0, to: 200, by: 2), stride(from: 1, to: 200, by: 2))
             defer { for place in kept { free(blocks[place]) } }
-            let middles = freed.map { Int(bitPattern: blocks[$0] + size / 2) / page * page }
+            let pages = freed.flatMap { place in
+                stride(from: 0, to: size, by: page).map { Int(bitPattern: blocks[place] + $0) / page * page }
+            }
             for place in freed { free(blocks[place]) }
             HeapRelease.releaseOwnArena()
             #expect(kept.allSatisfy { memcmp(blocks[$0], blocks[$0] + 1, size - 1) == 0 })
-            return middles.count { address in
+            return pages.count { address in
                 var flag: UInt8 = 0
                 return mincore(UnsafeMutableRawPointer(bitPattern: address), page, &flag) != 0 || flag & 1 == 0
-            } > 50
+            } > pages.count / 2
         }
     }
 }
