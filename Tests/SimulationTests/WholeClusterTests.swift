@@ -69,7 +69,8 @@ import Testing
         "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 35,
         "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15,
         "guardWithoutWatchdog": 6, "startNeedsNoPermit": 6, "fenceIgnoresWitnesses": 21, "workerIgnoresFence": 12,
-        "nobodyVouches": 2, "testimonyIsLost": 11, "restoreKeepsRevision": 7, "restoreAwaitsNoReports": 6
+        "nobodyVouches": 2, "testimonyIsLost": 11, "restoreKeepsRevision": 7, "restoreAwaitsNoReports": 6,
+        "returnEndsOriginal": 3, "writersSeemReadOnly": 9, "replacementsPreempt": 10, "evictionErasesVolume": 4
     ]
 
     private static func search(_ line: String, count: Int) -> String {

@@ -20,7 +20,7 @@ enum Mistake: String, CaseIterable, Sendable {
     // Heartbeats and restores.
     case followerKeepsHeartbeats, restoreKeepsRevision
     // The data of applications.
-    case writersSeemReadOnly, replacementsSeemOriginal, replacementsPreempt, evictionErasesVolume
+    case writersSeemReadOnly, returnEndsOriginal, replacementsPreempt, evictionErasesVolume
 
     // Fencing.
     case guardWithoutWatchdog, startNeedsNoPermit, fenceIgnoresWitnesses, workerIgnoresFence, nobodyVouches,
@@ -47,7 +47,7 @@ enum Mistake: String, CaseIterable, Sendable {
         case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
         case .budgetAllowsTooMany: .budget
         case .writersSeemReadOnly: .secondWriter
-        case .replacementsSeemOriginal, .replacementsPreempt: .originalsStay
+        case .returnEndsOriginal, .replacementsPreempt: .originalsStay
         case .evictionErasesVolume: .dataStays
         case .deletionIsForced, .guardWithoutWatchdog, .startNeedsNoPermit, .fenceIgnoresWitnesses, .workerIgnoresFence:
             .oneOrdinal
@@ -93,6 +93,11 @@ enum Mistake: String, CaseIterable, Sendable {
             _ = await route.send(erase)
             (erase.verb, erase.body) = (.patch, ["metadata": ["finalizers": []]])
             _ = await route.send(erase)
+        }
+        if self == .returnEndsOriginal, request.verb == .delete, request.resource == .pods,
+            let original = world.truth.get(.pods, request.name).flatMap({ Replacement.originals(of: $0).first })
+        {
+            return await route.send(Request(verb: .delete, resource: .pods, namespace: App.namespace, name: original))
         }
         if repeatsForEver(request) { await pause(500) }
         let reply = await route.send(altered(request))
@@ -245,7 +250,7 @@ enum Mistake: String, CaseIterable, Sendable {
         case (.writersSeemReadOnly, .pods): object["spec", "containers"] = [["name": "main"]]
         case (.writersSeemReadOnly, .replicaSets) where object.ownerUID == nil:
             object["spec", "template", "spec", "containers"] = [["name": "main", "image": "server:0"]]
-        case (.replacementsSeemOriginal, .pods), (.replacementsPreempt, .pods): object["metadata", "annotations"] = nil
+        case (.replacementsPreempt, .pods): object["metadata", "annotations"] = nil
         case (.schedulerIgnoresTaints, .nodes): object["spec", "taints"] = nil
         default: break
         }
