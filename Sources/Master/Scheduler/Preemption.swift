@@ -77,7 +77,12 @@ package struct PreemptionSearch: Sendable {
         }
         guard cycle.pod.mayPreempt else { return refuse("\(Self.notEligible) preemptionPolicy=Never.") }
         if isWaitingForVictims { return refuse("\(Self.notEligible) a terminating pod on the nominated node.") }
-        if hasLowerPriorityPods, let preemption = cheapestPreemption() {
+        if hasLowerPriorityPods, let (node, victims) = cheapestPreemption() {
+            // The replacement's successor would take the room again.
+            guard victims.allSatisfy({ $0.priority < cycle.pod.priority }) else {
+                return refuse("waits for the end of a replacement on \(node).")
+            }
+            let preemption = Preemption(node: node, victims: victims.map { .init(key: $0.key, uid: $0.uid) })
             return .refuse(message: message, preemption: preemption)
         }
         let reasons = refusals.map {
@@ -105,8 +110,16 @@ package struct PreemptionSearch: Sendable {
         return nominatedNode.pods.values.contains { $0.isPreempted && $0.priority < cycle.pod.priority }
     }
 
+    /// The keys of the pods that Kubernetes would not have. They give way before any other pod, at no cost.
+    private var additions: Set<String> {
+        let replacements: [SchedulingPod] = slots.flatMap { $0.pods.values.filter { !$0.originals.isEmpty } }
+        func find(_ key: String) -> SchedulingPod? { slots.lazy.compactMap { $0.pods[key] }.first }
+        return Set(replacements.filter { $0.isAddition(among: find) }.map(\.key))
+    }
+
     /// Returns the preemption with the lowest cost among the candidate nodes; nil if none helps.
-    private func cheapestPreemption() -> Preemption? {
+    private func cheapestPreemption() -> (node: String, victims: [SchedulingPod])? {
+        let additions: Set<String> = additions
         var best: (candidate: Candidate, cost: [Int64])?
         var found = 0
         let candidatesMax = max(Self.candidatesMin, refusals.count / 10)
@@ -114,28 +127,34 @@ package struct PreemptionSearch: Sendable {
         // An unresolvable refusal, such as a taint, remains even if pods are removed.
         for (slot, refusal) in refusals where !refusal.isUnresolvable {
             if found >= candidatesMax && best?.candidate.violations == 0 { break }
-            guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }),
-                let candidate = candidate(on: slots[slot], budgets)
+            guard
+                slots[slot].pods.values.contains(where: {
+                    $0.priority < cycle.pod.priority || additions.contains($0.key)
+                }),
+                let candidate = candidate(on: slots[slot], budgets, additions)
             else { continue }
             found += 1
-            let cost = [candidate.violations] + Self.cost(candidate.victims)
+            let cost = [candidate.violations] + Self.cost(candidate.victims.filter { !additions.contains($0.key) })
             if let best, !cost.lexicographicallyPrecedes(best.cost) { continue }
             best = (candidate, cost)
         }
-        return best.map { candidate, _ in
-            Preemption(node: candidate.node, victims: candidate.victims.map { .init(key: $0.key, uid: $0.uid) })
-        }
+        return best.map { ($0.candidate.node, $0.candidate.victims) }
     }
 
     /// Removes all lower-priority pods, then adds back as many as still fit: first those that would break a budget,
-    /// then the most important. The others are the victims. Returns nil if removing pods does not help.
-    private func candidate(on node: NodeState, _ budgets: [String: [SchedulingBudget]]) -> Candidate? {
+    /// then the most important, and the additions last. The others are the victims. Returns nil if removing pods does not help.
+    private func candidate(
+        on node: NodeState, _ budgets: [String: [SchedulingBudget]], _ additions: Set<String>
+    ) -> Candidate? {
         var trial = node
         var cycle = cycle
         // Sort by descending priority, and older pods first within a priority.
-        let lowerPriorityPods = node.pods.values.filter { $0.priority < cycle.pod.priority }
-            .sorted { ($0.priority, $1.createdAt, $0.key) > ($1.priority, $0.createdAt, $1.key) }
-        for victim in lowerPriorityPods {
+        let lowerPriorityPods = node.pods.values.filter {
+            $0.priority < cycle.pod.priority && !additions.contains($0.key)
+        }
+        .sorted { ($0.priority, $1.createdAt, $0.key) > ($1.priority, $0.createdAt, $1.key) }
+        let added: [SchedulingPod] = additions.sorted().compactMap { node.pods[$0] }
+        for victim in lowerPriorityPods + added {
             trial.remove(victim.key)
             cycle.change(victim, on: node.view, by: -1)
         }
@@ -143,7 +162,7 @@ package struct PreemptionSearch: Sendable {
         var result = Candidate(node: node.view.name)
         let violating = SchedulingBudget.violating(lowerPriorityPods, budgets)
         let protectedPods = lowerPriorityPods.filter { violating.contains($0.key) }
-        for candidate in protectedPods + lowerPriorityPods.filter({ !violating.contains($0.key) }) {
+        for candidate in protectedPods + lowerPriorityPods.filter({ !violating.contains($0.key) }) + added {
             trial.add(candidate)
             cycle.change(candidate, on: node.view, by: 1)
             if cycle.refusal(of: trial) == nil { continue }
@@ -158,7 +177,7 @@ package struct PreemptionSearch: Sendable {
     /// The cost of a preemption, lowest first: the victims' highest priority, then the sum of their priorities, then
     /// their number, then how long the most important ones have run.
     private static func cost(_ victims: [SchedulingPod]) -> [Int64] {
-        let highest = victims.map(\.priority).max() ?? 0
+        let highest = victims.map(\.priority).max() ?? .min
         // Add 2^31 to make every priority non-negative, so that an additional victim never lowers the sum.
         let sum = victims.reduce(Int64(0)) { $0 &+ $1.priority &+ (1 << 31) }
         let creationTimes = victims.filter { $0.priority == highest }.compactMap {

@@ -165,9 +165,7 @@ package struct SchedulerCore: Sendable {
 
     /// Kubernetes would not have a replacement before its original ends, and a preemption cannot be taken back.
     private func holdsPreemption(of pod: SchedulingPod) -> Bool {
-        let originals: [SchedulingPod] = pod.originals.compactMap { snapshot.pod("\(pod.namespace)/\($0)") }
-        return originals.contains { !$0.isBeingDeleted && $0.controllerUID == pod.controllerUID } && pod.mayPreempt
-            && snapshot.hasPods(below: pod.priority)
+        pod.isAddition(among: snapshot.pod) && pod.mayPreempt && snapshot.hasPods(below: pod.priority)
     }
 
     /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or

@@ -23,4 +23,28 @@ struct PreemptionHoldTests {
         }
         #expect((isReplacement ? 300_000...310_000 : 0...0).contains(try #require(first)))
     }
+
+    @Test(arguments: [(Int64(1000), ["default/new"]), (50, [])], ["w1", "w3"])
+    func `a pod preempts no other for the room that a replacement holds`(
+        urgent: (priority: Int64, victims: [String]), bystanderNode: String
+    ) throws {
+        let set: JSON = ["apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": ["name": "r", "uid": "r1"]]
+        var (core, random) = (SchedulerCore(), SystemRandomNumberGenerator())
+        var new = pod("new", on: "w1", owner: set, priority: 100)
+        new["metadata", "annotations", "tern.local/replaces"] = "old"
+        let taint: JSON = ["key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"]
+        let pods = [new, pod("old", on: "w2", owner: set, priority: 100), pod("job", on: bystanderNode)]
+        for name in Set(["w1", bystanderNode]) {
+            core.apply(node: SchedulingNode(node(name, pods: bystanderNode == "w1" ? "2" : "1")), now: 0)
+        }
+        core.apply(node: SchedulingNode(node("w2", taints: [taint])), now: 0)
+        for each in pods + [pod("urgent", priority: urgent.priority)] { core.apply(pod: SchedulingPod(each), now: 0) }
+        let attempt = core.next(now: 0, using: &random)
+        let search = core.search(for: try #require(attempt).pod)
+        guard case .refuse(_, let preemption) = try #require(search).run() else {
+            Issue.record("the pod is not refused")
+            return
+        }
+        #expect(preemption?.victims.map(\.key) ?? [] == urgent.victims)
+    }
 }

@@ -151,6 +151,15 @@ package final class SchedulingPod: Sendable {
     }
 }
 
+extension SchedulingPod {
+    /// Whether it replaces a pod that still exists, so that Kubernetes would not have it. `find` takes a pod's key.
+    func isAddition(among find: (String) -> SchedulingPod?) -> Bool {
+        originals.compactMap { find("\(namespace)/\($0)") }.contains {
+            !$0.isBeingDeleted && $0.controllerUID == controllerUID
+        }
+    }
+}
+
 extension SchedulingNode {
     /// Whether a taint keeps the pod away. A pod that has only admitted claims could run nowhere else, and is not to
     /// blame for the full disk.
