@@ -1,11 +1,14 @@
 // Who is evicted from a full disk, who may still start there, and how often volumes are measured. Figures in, decisions
 // out.
 import API
+import Glibc
 import Health
 import Kubelet
 import NodeHost
 import Pods
 import Scheduler
+import System
+import TestSupport
 import Testing
 
 private let (mebibyte, gibibyte): (Int64, Int64) = (1 << 20, 1 << 30)
@@ -14,6 +17,7 @@ private let (mebibyte, gibibyte): (Int64, Int64) = (1 << 20, 1 << 30)
 private struct Tenant {
     var emptyDir: Int64 = 0
     var layer: Int64 = 0
+    var unlinked: Int64 = 0
     var claim: Int64 = 0
     var files: Int64 = 1
     var priority: Int64 = 0
@@ -39,7 +43,7 @@ private struct Machine {
     var stats: NodeStats {
         var stats = NodeStats()
         let all = tenants.merging(orphans) { $1 }
-        let used = all.values.reduce(others) { $0 + $1.emptyDir + ($1.claimDevice == 1 ? $1.claim : 0) }
+        let used = all.values.reduce(others) { $0 + $1.emptyDir + $1.unlinked + ($1.claimDevice == 1 ? $1.claim : 0) }
         let layers = imageDevice == 1 ? all.values.reduce(0) { $0 + $1.layer } : 0
         stats.nodeFS.disk = Disk(totalBytes: 100 * gibibyte, freeBytes: max(0, 100 * gibibyte - used - layers))
         (stats.nodeFS.inodes, stats.nodeFS.device) = (1_000_000, 1)
@@ -68,6 +72,7 @@ private struct Machine {
         var container = ContainerUsage(name: "c", id: name)
         (container.writableLayerBytes, container.logBytes) = (tenant.layer, 40 << 10)
         usage.containers = [container]
+        usage.unlinked[1, default: DirectoryUsage()].bytes = tenant.unlinked
         usage.volumes = [
             VolumeUsage(name: "e", usedBytes: tenant.emptyDir, usedInodes: 1, measuredAt: claim.sample.beganAt)
         ]
@@ -86,6 +91,7 @@ private struct Machine {
                 orphans[name] = tenants.removeValue(forKey: name)
                 orphans[name]?.emptyDir = 0
                 orphans[name]?.layer = 0
+                orphans[name]?.unlinked = 0
             }
         }
     }
@@ -147,6 +153,29 @@ struct FullDiskTests {
             machine.run(checks: 1) { $0["db"]?.claim += 100 * mebibyte }
         }
         #expect(machine.evicted == [])
+    }
+
+    @Test func `a pod that fills the disk with a deleted file goes, and not its neighbour`() {
+        var machine = Machine(tenants: ["cache": Tenant(emptyDir: 3 * gibibyte), "log": Tenant(unlinked: 95 * gibibyte)]
+        )
+        machine.run(checks: 20)
+        #expect(machine.evicted == ["log"])
+    }
+
+    @Test func `a deleted file counts once for the cgroup of the process that holds it open`() async throws {
+        try await inScratch { scratch in
+            try Files.write([UInt8](repeating: 1, count: 64 << 20), to: scratch + "/log")
+            let descriptors = (0..<2).map { _ in open(scratch + "/log", O_RDONLY | O_CLOEXEC) }
+            defer { for descriptor in descriptors { close(descriptor) } }
+            let (device, own) = (try #require(Files.status(scratch)).device, try Files.text("/proc/self/cgroup"))
+            func held(by name: String) throws -> Int64 {
+                try UnlinkedFiles(on: [device]).usage(ofCgroups: [name])[device]?.bytes ?? 0
+            }
+            #expect(try held(by: own) < 64 * mebibyte)
+            try Files.remove(scratch + "/log")
+            #expect((64 * mebibyte..<128 * mebibyte).contains(try held(by: own)))
+            #expect(try held(by: "another container") == 0)
+        }
     }
 
     @Test func `a pod that uses up the inodes through its claim goes`() {

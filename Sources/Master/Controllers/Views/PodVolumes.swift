@@ -1,6 +1,7 @@
 // What the volumes of a pod mean for a second copy of it, and for its end. A type of volume that is not listed here
 // counts as one that outlives the pod.
 import API
+import LocalVolumes
 
 struct PodVolumes: Sendable {
     /// These show objects or images.
@@ -22,15 +23,7 @@ struct PodVolumes: Sendable {
             if Self.derived.contains(type) || Self.scratch.contains(type) || source?.value["readOnly"] == true {
                 continue
             }
-            if Self.isMountedForWriting(volume["name"], in: spec) { writesLasting = true }
+            if PodMounts.isWritten(volume["name"], in: spec) { writesLasting = true }
         }
     }
-
-    private static func isMountedForWriting(_ name: JSON?, in spec: JSON) -> Bool {
-        let containers: [JSON] = ["containers", "initContainers", "ephemeralContainers"].flatMap { list(spec, $0) }
-        let uses: [JSON] = containers.flatMap { list($0, "volumeMounts") + list($0, "volumeDevices") }
-        return uses.contains { $0["name"] == name && $0["readOnly"]?.bool != true }
-    }
-
-    private static func list(_ object: JSON, _ key: String) -> [JSON] { object[key]?.elements ?? [] }
 }

@@ -46,7 +46,7 @@ package struct DirectoryUsage: Sendable, Equatable {
         return usage
     }
 
-    private mutating func add(_ status: FileStatus) {
+    mutating func add(_ status: FileStatus) {
         bytes &+= status.bytesOnDisk
         inodes &+= 1
     }

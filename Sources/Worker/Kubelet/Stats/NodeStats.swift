@@ -91,6 +91,8 @@ package struct PodUsage: Sendable {
     package var claims: [MountedClaim] = []
     /// Whether one of these lists lacks a volume, because its usage is not known.
     package var hasUnmeasuredVolume: Bool = false
+    /// By device, the deleted files that its processes hold open. They are measured only while that disk is short.
+    package var unlinked: [UInt64: DirectoryUsage] = [:]
     /// How often each container has ended for lack of memory, by its name.
     package var memoryKills: [String: Int64] = [:]
     /// False for a pod that has finished or is already being stopped.

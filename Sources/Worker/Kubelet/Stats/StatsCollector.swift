@@ -60,6 +60,7 @@ package final class StatsCollector: Sendable {
     /// Collects, however recent the last collection is.
     func collectAgain() async throws(RuntimeError) -> NodeStats {
         await meter.update(await podsWithVolumes())
+        let unlinked: UnlinkedFiles = await meter.unlinkedFiles()
         let now = Clock.steady()
         // The runtime's statistics by container ID, mainly for the size of the writable layers.
         let layers = Dictionary(
@@ -74,6 +75,7 @@ package final class StatsCollector: Sendable {
             for life in podStates where life.newestSandbox != nil {
                 var pod = try usage(of: life, layers, now)
                 meter.fill(&pod, of: ClaimMetrics.Pod(life.pod, executor.volumes(of: life.spec.uid)))
+                pod.unlinked = unlinked.usage(ofCgroups: pod.containers.map(\.id))
                 pod.memoryKills = loop.counts.memoryKills.counts(of: life.spec.uid)
                 pod.isEvictable = !life.isEnding && !life.isFinished
                 stats.pods.append(pod)

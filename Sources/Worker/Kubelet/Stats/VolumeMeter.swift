@@ -4,6 +4,7 @@
 import API
 import Glibc
 import Health
+import LocalVolumes
 import Logging
 import NodeHost
 import PodStorage
@@ -76,6 +77,20 @@ final class VolumeMeter: Sendable {
         }
     }
 
+    /// The deleted files that fill a disk which is short of space; none if they cannot be read.
+    func unlinkedFiles() async -> UnlinkedFiles {
+        let devices: Set<UInt64> = state.withLock { $0.schedule.shortDevices }
+        guard !devices.isEmpty else { return UnlinkedFiles() }
+        do {
+            return try await TimedFileOperation.run("list", "/proc", seconds: Self.smallSecondsMax) {
+                try UnlinkedFiles(on: devices)
+            }
+        } catch {
+            logger.warning("failed to measure deleted files that are still open", metadata: ["error": "\(error)"])
+            return UnlinkedFiles()
+        }
+    }
+
     /// Fills in the pod's volumes and claims from the last measurements.
     func fill(_ usage: inout PodUsage, of pod: ClaimMetrics.Pod) {
         let directories = directories(of: pod)
@@ -121,7 +136,8 @@ final class VolumeMeter: Sendable {
             guard let claim = ClaimedVolumes.claimName(volume, of: pod.object),
                 ready.path == path || Files.parent(of: ready.path).hasSuffix("/kubernetes.io~local-volume")
             else { return nil }
-            return Directory(name: name, path: path, claim: claim, isReadOnly: ready.isReadOnly)
+            let isWritten: Bool = !ready.isReadOnly && PodMounts.isWritten(.string(name), in: pod.object["spec"] ?? [:])
+            return Directory(name: name, path: path, claim: claim, isReadOnly: !isWritten)
         }
     }
 

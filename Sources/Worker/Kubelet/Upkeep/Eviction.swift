@@ -206,6 +206,9 @@ package struct Eviction: Sendable {
                 + "\(claim.sample.used.inodes) files, and its size is \(quantity(claim.sizeBytes)). "
         }
         guard resource != "inodes", resource != "pids" else { return text }
+        if resource != "memory", let bytes = pod.unlinked.values.map(\.bytes).max(), bytes > 0 {
+            text += "The pod holds \(quantity(bytes)) in deleted files that are still open. "
+        }
         for container in pod.containers {
             let used =
                 resource == "memory"

@@ -133,7 +133,7 @@ struct EvictionForDisk: Sendable {
         by pod: PodUsage, _ shortage: FileSystemShortage, _ stats: NodeStats, since: Nanoseconds
     ) -> Int64 {
         let isBytes = shortage.resource == .bytes
-        var amounts: [Int64?] = []
+        var amounts: [Int64?] = [pod.unlinked[shortage.fileSystem.device].map { isBytes ? $0.bytes : $0.inodes }]
         if shortage.fileSystem.device == stats.imageFS.device {
             amounts += pod.containers.map { isBytes ? $0.writableLayerBytes : $0.writableLayerInodes }
         }
