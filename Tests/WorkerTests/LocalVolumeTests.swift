@@ -148,6 +148,56 @@ struct LocalVolumeTests {
         }
     }
 
+    @Test func `a new disk at a volume's place is not its data, and serves once the loss is accepted`() async throws {
+        try await VolumeBench.with { bench in
+            try await bench.use()
+            try bench.mountDisk(at: bench.path)
+            try Files.makeDirectory(bench.path + "/lost+found")
+            await bench.expectRefusal(.missing)
+            bench.permit()
+            try await bench.start()
+            #expect(bench.cause == nil && Files.status(bench.path)?.permissions == 0o777)
+        }
+    }
+
+    @Test(arguments: ["local", "hostPath"])
+    func `a volume that another has made holds its pod while its disk is not mounted`(type: String) async throws {
+        try await VolumeBench.with(isNew: false) { bench in
+            let (disk, place) = (bench.root + "/disk", bench.root + "/place")
+            var volume: JSON = ["metadata": ["name": "pvc-c"]]
+            volume["spec"] = ["claimRef": ["uid": "c", "name": "c"], "nodeAffinity": ["required": [:]]]
+            volume["spec", type] = ["path": .string(place), "type": "DirectoryOrCreate"]
+            bench.client.put(.persistentVolumes, volume)
+            for path in [disk, place] { try Files.makeDirectory(path) }
+            try Files.bindMount(disk, at: place)
+            // A volume that its pods have left empty is not lost.
+            for _ in 0..<2 { try await bench.start() }
+            try Files.write("precious", to: place + "/file")
+            try bench.endPods()
+            try Files.unmount(place)
+            await bench.expectRefusal(.missing)
+            try Files.remove(place)
+            await bench.expectRefusal(.missing)
+            try Files.rename(disk, to: place)
+            try await bench.start()
+            #expect(bench.cause == nil)
+        }
+    }
+
+    @Test func `a volume in place can be set aside and erased once no pod uses it`() async throws {
+        try await VolumeBench.with { bench in
+            try bench.mountDisk()
+            try await bench.start()
+            #expect(try await bench.store.idleVolumes() == [])
+            #expect(try await bench.store.release("pvc-c", claim: nil) == false)
+            try bench.endPods()
+            #expect(try await bench.store.idleVolumes().map(\.claim.name) == ["c"])
+            #expect(try await bench.store.release("pvc-c", claim: nil))
+            #expect(try await bench.store.erase("pvc-c"))
+            #expect(try Subprocess.run(["find", bench.folder, "-name", "pvc-*"]) == "")
+        }
+    }
+
     @Test func `no container of a running pod starts after its directory has vanished`() async throws {
         try await ExecutorBench.with { executor in
             let volumes = executor.executor.volumes

@@ -3,7 +3,8 @@
 import API
 
 package struct KeptVolume: Hashable, Sendable {
-    /// GET lists a kubelet's kept volumes. Below it, at a volume's name, POST brings that back and DELETE erases it.
+    /// GET lists a kubelet's kept volumes, and those in place that no pod uses. Below it, at a volume's name, PUT sets
+    /// one of the latter aside, POST brings a kept one back, and DELETE erases it.
     package static let path: String = "/tern/kept-volumes"
     package static let keepSeconds: Double = 86_400
     /// The annotation of a Node that maps the volumes in `LocalStorage.removalList` to their claims, as JSON. The

@@ -13,7 +13,7 @@ package struct VolumeLoss: Hashable, Sendable {
     package init(of claim: JSON, _ volume: JSON?, cause: VolumePresence.Cause) {
         (self.claim, self.cause) = ("\(claim.namespace)/\(claim.name)", cause)
         node = volume?.annotations[LocalStorage.node] ?? ""
-        path = volume?["spec", "local", "path"]?.string ?? ""
+        path = (volume?["spec", "local", "path"] ?? volume?["spec", "hostPath", "path"])?.string ?? ""
     }
 
     /// Nil if nothing is lost, or if the loss is accepted. `volume` is the one that the claim names, if it exists.

@@ -4,7 +4,7 @@ import API
 
 package enum VolumePresence: Hashable, Sendable {
     package enum Cause: String, CaseIterable, Sendable {
-        /// The directory is missing or empty, or the device has only zeros.
+        /// The directory is missing, another one without files has its place, or the device has only zeros.
         case missing = "DataMissing"
         /// Another directory has taken the place of the volume's, and a program still writes to it.
         case beingCopied = "CopyInProgress"

@@ -11,7 +11,11 @@ extension KubeletService {
         let store: LocalVolumeStore = executor.volumes.local
         do {
             switch (request.method, name) {
-            case ("GET", nil): response.json(200, ["items": .array(try await store.keptVolumes().map(\.tree))])
+            case ("GET", nil):
+                let (kept, idle): ([KeptVolume], [KeptVolume]) = try await (store.keptVolumes(), store.idleVolumes())
+                response.json(200, ["items": .array(kept.map(\.tree)), "idle": .array(idle.map(\.tree))])
+            case ("PUT", let name?):
+                response.json(200, ["isSetAside": .bool(try await store.release(name, claim: nil))])
             case ("POST", let name?): response.json(200, ["isFound": .bool(try await store.bringBack(name))])
             case ("DELETE", let name?): response.json(200, ["isFound": .bool(try await store.erase(name))])
             default: response.plain(405, "405: Method Not Allowed")

@@ -71,11 +71,14 @@ package struct ClaimedVolumes {
         if persistentVolume["spec", "volumeMode"] == "Block" {
             return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly)
         }
+        let gate = LocalVolumeGate(store: store, client: client, claim: claim, volume: persistentVolume)
         if !isProvisioned(persistentVolume), let host = persistentVolume["spec", "hostPath"] {
-            let path: String = try await PodVolumes.validatedHostPath(host)
+            // Without an affinity, each node has a directory of its own, and a new one is no loss.
+            let path: String =
+                persistentVolume["spec", "nodeAffinity"] == nil
+                ? try await PodVolumes.validatedHostPath(host) : try await open(host, through: gate)
             return ReadyVolume(path: path, isReadOnly: isReadOnly, isRelabelled: false)
         }
-        let gate = LocalVolumeGate(store: store, client: client, claim: claim, volume: persistentVolume)
         return try await prepareLocal(gate, pod, group, isReadOnly: isReadOnly)
     }
 
@@ -222,12 +225,16 @@ package struct ClaimedVolumes {
             throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
         }
         guard let device = try await LocalDevice.find(local.string ?? "") else {
-            return try await PodVolumes.validatedHostPath(["path": local, "type": "Directory"])
+            return try await open(["path": local, "type": "Directory"], through: gate)
         }
         let path = deviceDirectory(volume, uid)
         try await gate.openDevice(
             LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs), at: path, isReadOnly: isReadOnly)
         return path
+    }
+
+    private func open(_ hostPath: JSON, through gate: LocalVolumeGate) async throws -> String {
+        try await store.withTurn(of: gate.volume.name) { try await gate.current().openExisting(hostPath) }
     }
 
     /// Records the pod as a user of a local volume, and applies its `fsGroup` if it is the only user. A volume that

@@ -1,7 +1,7 @@
 // The layout of the built-in provisioner's folder on a node. Every call blocks on the disk.
 //
 //     pvc-UID/                 a volume
-//     claims/pvc-UID.json      its record
+//     claims/pvc-UID.json      its record; a volume that an administrator has made has one too
 //     deleted/pvc-UID.TIME/    the volume of a claim that was deleted at TIME, in seconds since 1970
 //     erasing/                 directories that are being removed
 //
@@ -75,17 +75,18 @@ struct LocalVolumeFolder: Sendable {
         try Files.write(record.tree.serialized(), to: recordFile(name), mode: 0o600, isDurable: true)
     }
 
-    /// Creates a volume's directory with its record, and replaces an empty one. It is world-writable, because the users
-    /// that its pods run as are not known.
+    /// Creates a volume's directory with its record, or takes one without files, which may be a mount point. It is
+    /// world-writable, because the users that its pods run as are not known.
     func make(_ name: String, group: gid_t?, _ record: inout LocalVolumeRecord) throws(FileError) {
-        let temporaryPath: String = directory(name) + ".new"
+        let exists: Bool = Files.exists(directory(name))
+        let prepared: String = directory(name) + (exists ? "" : ".new")
         try Files.makeDirectory(path, mode: 0o700, isDurable: true)
-        try Files.makeDirectory(temporaryPath, exactMode: 0o700)
-        if let group { try Files.changeOwner(temporaryPath, group: group) }
-        try Files.changeMode(temporaryPath, group == nil ? 0o777 : 0o2777)
-        (record.identity, record.settledGroup) = (try LocalVolumeSighting.identity(of: temporaryPath).text, nil)
+        if !exists { try Files.makeDirectory(prepared, exactMode: 0o700) }
+        if let group { try Files.changeOwner(prepared, group: group) }
+        try Files.changeMode(prepared, group == nil ? 0o777 : 0o2777)
+        (record.identity, record.settledGroup) = (try LocalVolumeSighting.identity(of: prepared).text, nil)
         try write(record, of: name)
-        try Files.renameDurably(temporaryPath, as: directory(name))
+        if !exists { try Files.renameDurably(prepared, as: directory(name)) }
     }
 
     /// The kept volumes, oldest first. Other files in that folder are left alone.

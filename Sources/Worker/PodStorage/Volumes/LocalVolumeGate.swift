@@ -42,12 +42,47 @@ struct LocalVolumeGate: Sendable {
             try store.folder.make(volume.name, group: group, &record)
             return record
         }
+        try await reportPresent(endsPermission: mayStartEmpty)
+        return record
+    }
+
+    /// Returns the path of a volume that an administrator or another provisioner has made, and throws if the directory
+    /// that the claim's pods have used is gone. `hostPath` has the path and its type. The caller has the volume's turn.
+    func openExisting(_ hostPath: JSON) async throws -> String {
+        let (given, isAccepted): (String, Bool) = (hostPath["path"]?.string ?? "", EmptyStart.isAllowed(volume, claim))
+        if presence != .unreported, !isAccepted {
+            let sighting: LocalVolumeSighting = try await TimedFileOperation.run(
+                "stat", given, seconds: Self.lookSecondsMax
+            ) {
+                let identity: String? = try store.folder.record(volume.name)?.identity
+                return try LocalVolumeSighting(
+                    at: Files.realPath(given) ?? given,
+                    expecting: .directory(identity: identity, isReportedLost: presence.cause != nil),
+                    now: Clock.coarseSeconds())
+            }
+            if sighting == .nothing { throw await refusal(.missing) }
+            // Other programs may share such a directory, so their writes mean a copy only after a loss.
+            if sighting == .unfinishedCopy, presence.cause != nil { throw await refusal(.beingCopied) }
+        }
+        let path: String = try await PodVolumes.validatedHostPath(hostPath)
+        let isDirectory: Bool = try await TimedFileOperation.run("stat", path) {
+            guard let real = Files.realPath(path), Files.isRealDirectory(real) else { return false }
+            var record: LocalVolumeRecord = LocalVolumeRecord(claim: claim)
+            record.note(claim, volume)
+            record.identity = try LocalVolumeSighting.identity(of: real).text
+            if try store.folder.record(volume.name) != record { store.save(record, of: volume.name) }
+            return true
+        }
+        if isDirectory { try await reportPresent(endsPermission: isAccepted) }
+        return path
+    }
+
+    private func reportPresent(endsPermission: Bool) async throws {
         do { try await report(nil) } catch {
             // A volume without a permission counts as made anyway, so its pod need not wait for a full store.
-            guard presence == .unreported, !mayStartEmpty else { throw error }
+            guard presence == .unreported, !endsPermission else { throw error }
             store.warn("failed to report a volume as present", volume.name, error)
         }
-        return record
     }
 
     private func look(at path: String) throws -> (LocalVolumeSighting, LocalVolumeRecord?) {

@@ -1,10 +1,10 @@
-// What lies at the path of a provisioned volume. A directory is not trusted for being there: `mkdir`, a container
-// runtime and a copy that has just begun all leave one. Every call blocks on the disk.
+// What lies at the path of a local volume. Directories are not trusted for being there: `mkdir`, `mkfs`, an unmounted
+// disk, a container runtime and a copy that has just begun all leave some. Every call blocks on the disk.
 import Glibc
 import System
 
 enum LocalVolumeSighting: Hashable, Sendable {
-    /// There is no directory, or an empty one that is not the volume's own.
+    /// There is no directory, or one without files that is not the volume's own.
     case nothing
     /// A directory that is not the volume's own, and that a program still fills.
     case unfinishedCopy
@@ -38,7 +38,7 @@ enum LocalVolumeSighting: Hashable, Sendable {
         let found: (text: String, isUnique: Bool) = try Self.identity(of: path)
         if found.text == expected, found.isUnique || !isReportedLost {
             self = .data
-        } else if try Files.list(path).isEmpty {
+        } else if try !Self.holdsFile(path) {
             self = .nothing
         } else {
             self = try Self.hasRecentChange(path, now: now) ? .unfinishedCopy : Self.byOpenFiles(path)
@@ -57,7 +57,21 @@ enum LocalVolumeSighting: Hashable, Sendable {
         let isUnique: Bool = withUnsafeMutableBytes(of: &generation) { bytes in
             bytes.baseAddress.map { ioctl(descriptor, generationRequest, $0) == 0 } ?? false
         }
-        return ("\(inode).\(generation)", isUnique)
+        guard isUnique, generation == 0 else { return ("\(inode).\(generation)", isUnique) }
+        // The root has the same inode and generation on every disk.
+        var fileSystem: statvfs = statvfs()
+        guard fstatvfs(descriptor, &fileSystem) == 0 else { throw FileError("stat", path) }
+        return ("\(inode).0.\(fileSystem.f_fsid)", true)
+    }
+
+    /// Whether the tree has anything but directories.
+    private static func holdsFile(_ path: String) throws(FileError) -> Bool {
+        var isFound: Bool = false
+        try TenantDirectory(path).forEachFile { entry throws(FileError) in
+            if !entry.status.isDirectory { isFound = true }
+            return !isFound
+        }
+        return isFound
     }
 
     private static func byOpenFiles(_ path: String) -> Self { hasOpenFiles(path) ? .unfinishedCopy : .data }

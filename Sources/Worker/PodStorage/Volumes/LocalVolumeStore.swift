@@ -75,7 +75,7 @@ package final class LocalVolumeStore: Sendable {
     // MARK: Kept volumes
 
     /// Sets the volume of a deleted claim aside. Returns false while a pod uses it. `claim` is `NAMESPACE/NAME`.
-    func release(_ name: String, claim: String?) async throws -> Bool {
+    package func release(_ name: String, claim: String?) async throws -> Bool {
         // A user may have the turn for hours, while its `fsGroup` is applied.
         guard try usage.users(of: name).isEmpty else { return false }
         setReportedLost(false, name)
@@ -104,6 +104,17 @@ package final class LocalVolumeStore: Sendable {
                 return KeptVolume(
                     name: deleted.name, deletedAt: Double(deleted.seconds), claim: record?.claim ?? [:],
                     volume: record?.volume)
+            }
+        }
+    }
+
+    /// The volumes in place that no pod uses. One of them may have no PersistentVolume: after a restore, or if its claim
+    /// was deleted while the node was not in the cluster. Only an administrator erases such data.
+    package func idleVolumes() async throws -> [KeptVolume] {
+        try await TimedFileOperation.run("list", folder.path) { [folder, usage] in
+            try Files.listIfPresent(folder.path).filter { $0.hasPrefix("pvc-") }.sorted().compactMap { name in
+                guard let record = try folder.record(name), try usage.users(of: name).isEmpty else { return nil }
+                return KeptVolume(name: name, deletedAt: 0, claim: record.claim, volume: record.volume)
             }
         }
     }

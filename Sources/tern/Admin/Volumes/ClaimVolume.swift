@@ -119,24 +119,30 @@ package struct ClaimVolume {
             KeptVolumeClient(client: client), try await settled(client)
         )
         let survey: KeptVolumeClient.Survey = try await workers.survey()
-        // A kept directory whose PersistentVolume exists again has been undeleted, and waits for its next pod.
-        let own: [(node: JSON, kept: KeptVolume)] = survey.volumes.filter { _, kept in
-            kept.claim.namespace == namespace && kept.claim.name == name && !volumes.contains { $0.name == kept.name }
+        // A directory that has a PersistentVolume waits for its next pod, even if that belongs to another claim.
+        var own: [(node: JSON, kept: KeptVolume)] = []
+        for (node, kept) in survey.volumes + survey.idle
+        where kept.claim.namespace == namespace && kept.claim.name == name {
+            if try await client.find(.persistentVolumes, name: kept.name) == .none { own.append((node, kept)) }
         }
+        func isInPlace(_ volume: KeptVolume) -> Bool { survey.idle.contains { $0.kept == volume } }
         guard !own.isEmpty else {
             if volumes.isEmpty, survey.silences.isEmpty { return printLine("No node keeps a volume of \(key).") }
             let hint: String? = volumes.first.map {
-                ": its PersistentVolume \($0.name) is \($0["status", "phase"]?.string ?? "Pending"). Only a claim "
-                    + "that was deleted with the reclaim policy Delete has a kept volume"
+                ": its PersistentVolume \($0.name) is \($0["status", "phase"]?.string ?? "Pending"). Only data "
+                    + "without a PersistentVolume is erased"
             }
             let reasons: String = survey.silences.map { "; \($0)" }.joined()
             throw CommandFailure("no node that answers keeps a volume of \(key)\(hint ?? "")\(reasons)")
         }
         let lines: [String] = own.map {
-            "\n  \($0.kept.name) on \($0.node.name), deleted \(Timestamp.text($0.kept.deletedAt))"
+            "\n  \($0.kept.name) on \($0.node.name), "
+                + (isInPlace($0.kept)
+                    ? "which has no PersistentVolume" : "deleted \(Timestamp.text($0.kept.deletedAt))")
         }
         try consent.obtain("This erases the data of the deleted claim \(key) for good:" + lines.joined())
         for (node, kept) in own {
+            if isInPlace(kept) { try await workers.setAside(kept.name, on: node.name) }
             try await workers.erase(kept.name, on: node.name)
             printLine("erased \(kept.name) on \(node.name)")
         }

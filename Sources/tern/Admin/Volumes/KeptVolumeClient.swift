@@ -10,6 +10,8 @@ struct KeptVolumeClient: Sendable {
     struct Survey: Sendable {
         /// Oldest first.
         var volumes: [(node: JSON, kept: KeptVolume)] = []
+        /// The volumes in place that no pod uses.
+        var idle: [(node: JSON, kept: KeptVolume)] = []
         /// For each node that may keep further volumes, why it has not told them.
         var silences: [String] = []
     }
@@ -24,6 +26,7 @@ struct KeptVolumeClient: Sendable {
             var all: Survey = Survey()
             func add(_ part: Survey) {
                 all.volumes += part.volumes
+                all.idle += part.idle
                 all.silences += part.silences
             }
             for (index, node) in nodes.filter(VolumePresence.isReported).enumerated() {
@@ -42,16 +45,27 @@ struct KeptVolumeClient: Sendable {
         let ready: JSON? = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
         guard ready?["status"] != "Unknown" else { return Survey(silences: ["\(node.name) is down"]) }
         do {
-            let items: [JSON] = try await send("GET", "", to: node.name)["items"]?.elements ?? []
-            // The names become parts of paths and of messages.
-            let named: [KeptVolume] = items.map { KeptVolume(tree: $0) }.filter { ClaimVolume.isName($0.name[...]) }
-            return Survey(volumes: named.map { (node, $0) })
+            let answer: JSON = try await send("GET", "", to: node.name)
+            func list(_ member: String) -> [(node: JSON, kept: KeptVolume)] {
+                // The names become parts of paths and of messages.
+                (answer[member]?.elements ?? []).map { KeptVolume(tree: $0) }.filter {
+                    ClaimVolume.isName($0.name[...])
+                }
+                .map { (node, $0) }
+            }
+            return Survey(volumes: list("items"), idle: list("idle"))
         } catch { return Survey(silences: ["\(error)"]) }
     }
 
     /// Returns whether the node has the volume's data.
     func bringBack(_ volume: String, on node: String) async throws -> Bool {
         try await send("POST", "/\(volume)", to: node)["isFound"] == true
+    }
+
+    func setAside(_ volume: String, on node: String) async throws {
+        guard try await send("PUT", "/\(volume)", to: node)["isSetAside"] == true else {
+            throw CommandFailure("\(volume) is not erased: a pod on \(node) uses it")
+        }
     }
 
     func erase(_ volume: String, on node: String) async throws { _ = try await send("DELETE", "/\(volume)", to: node) }
