@@ -154,6 +154,8 @@ import Testing
         let names = [second, first, "notes.txt", "tern-mine.tar.gz", second + ".part"]
         #expect(BackupName.surplus(names, keep: 1) == [first])
         #expect(BackupName.surplus(names, keep: 2) == [])
+        #expect(BackupName.surplus([second + ".age", first, second + ".age.part"], keep: 1) == [first])
+        #expect(BackupName.newest([first, second + ".age"]) == BackupName.newest([second]))
     }
 
     // MARK: - Doctor

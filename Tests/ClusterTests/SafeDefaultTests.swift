@@ -127,6 +127,47 @@ struct SafeDefaultTests {
         #expect(status.contains("it ended with status 7") && !status.contains("needle"), "\(status)")
     }
 
+    @Test(.enabled(if: Shell.find("rclone") != nil && Shell.find("age") != nil, "needs rclone and age"))
+    func `a local backup is encrypted once the operator has given a key, and that key alone opens it`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        let folder = cluster.folder, backup = "backup \(folder)/backups --keep 1 @"
+        let files = "stat -c '%a %n' $(find \(folder)/backups -mindepth 1)"
+        _ = Shell.run("cd \(folder); age-keygen -o key; age-keygen -o other; printf '[far]\\ntype = local\\n' >rclone")
+        #expect(cluster.run("kubectl create secret generic kept --from-literal=a=b").contains("created"))
+        _ = cluster.tern(1, backup)
+        #expect(Shell.run(files).wholeMatch(of: /600 \S+\.tar\.gz\n/) != nil)
+        let options = "--rclone-config \(folder)/rclone --recipient $(age-keygen -y \(folder)/key) @"
+        let enabled = cluster.tern(1, "offsite enable far:\(folder)/far \(options)")
+        try #require(enabled.contains("read it back"), "\(enabled)")
+
+        let saved = cluster.tern(1, backup), listing = Shell.run(files)
+        let file = try #require(listing.wholeMatch(of: /600 (\S+\.tar\.gz\.age)\n/), "\(saved)\(listing)").output.1
+        #expect(cluster.tern(1, "backup list \(folder)/backups @").contains(file))
+        try Files.makeDirectory("\(folder)/bin")
+        try Files.write("#!/bin/sh\nexit 7\n", to: "\(folder)/bin/age", mode: 0o755)
+        #expect(cluster.tern(1, backup).contains("age --encrypt: it ended with status 7"))
+        #expect(Shell.run(files) == listing)
+        // A local file needs no rclone.
+        try Files.rename("\(folder)/bin/age", to: "\(folder)/bin/rclone")
+
+        #expect(cluster.run("kubectl delete secret kept").contains("deleted"))
+        let undelete = "undelete secret/kept --from \(file) @"
+        #expect(cluster.tern(1, undelete).contains("is encrypted, and needs the private key"))
+        let undeleted = cluster.tern(1, "\(undelete) --identity-file \(folder)/key")
+        #expect(cluster.run("kubectl get secret kept -o jsonpath={.data.a}") == "Yg==", "\(undeleted)")
+
+        cluster.stop(1, "KILL")
+        _ = Shell.run("cd \(folder); rm -r 1 far; mv \(file) renamed")
+        let restore = "restore \(folder)/renamed --yes @"
+        #expect(cluster.tern(1, restore).contains("is encrypted, and needs the private key"))
+        #expect(cluster.tern(1, "\(restore) --identity-file \(folder)/other").contains("key does not fit"))
+        #expect(cluster.tern(1, "\(restore) --identity-file \(folder)/key").contains("restored"))
+        cluster.start(1)
+        _ = cluster.tern(1, "init @")
+        #expect(cluster.run("kubectl get secret kept -o jsonpath={.data.a}") == "Yg==", "\(cluster.log(1))")
+    }
+
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {
         defer { cluster.remove() }
         _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")

@@ -65,5 +65,5 @@ trap - EXIT
 end
 rm -f /var/lib/tern/store/raft.log/spare-* /var/lib/tern/store/lock
 tar -C /var/lib/tern --sort=name --owner=0 --group=0 --numeric-owner -cf - pki store | gzip -9n >"$out/master.tar.gz"
-cp backups/*.tar.gz "$out/backup.tar.gz"
+age --decrypt --identity backup.key --output "$out/backup.tar.gz" backups/*.tar.gz.age
 ls -l "$out"

@@ -189,7 +189,10 @@ def secrets() -> list[Step]:
         # One master loses the keys, and takes them from a backup.
         Own(f"tern backup /var/backups/tern; rm {keys}; systemctl restart --no-block tern-master", on="m2"),
         Holds("journalctl -u tern-master --since -1min | grep -i 'key' | grep -i 'lacks\\|missing\\|cannot'", on="m2"),
-        page("(umask 077; tar", on="m2", own={"/var/backups/tern/FILE": NEWEST}),
+        Own("[ ! -e backup.key ] || cp backup.key /shared/"),
+        Own(f"file={NEWEST}\n"
+            "case $file in *.age) age -d -i /shared/backup.key $file ;; *) cat $file ;; esac >clear", on="m2"),
+        page("(umask 077; tar", on="m2", own={"/var/backups/tern/FILE": "clear"}),
         page("systemctl restart tern-master", on="m2"),
         Holds(f"{secret} --server https://10.99.0.2:6443"),
         # No copy is left.

@@ -20,9 +20,9 @@ package struct BackupName: Hashable, Sendable {
             "\(part(0..<4))-\(part(4..<6))-\(part(6..<8))T\(part(8..<10)):\(part(10..<12)):\(part(12..<14))Z")
     }
 
-    /// The backups in a directory except for the newest `keep`, the oldest first.
+    /// The backups in a directory except for the newest `keep`, the oldest first. Encrypted ones count too.
     package static func surplus(_ names: [String], keep: Int) -> [String] {
-        let backups = names.filter { $0.wholeMatch(of: #/tern-\d{8}T\d{6}Z\.tar\.gz/#) != nil }.sorted()
+        let backups = names.filter { $0.wholeMatch(of: #/tern-\d{8}T\d{6}Z\.tar\.gz(?:\.age)?/#) != nil }.sorted()
         return Array(backups.dropLast(max(0, keep)))
     }
 }

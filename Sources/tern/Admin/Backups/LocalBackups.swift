@@ -1,5 +1,6 @@
 // Saves the store, the identity and this master's settings to one file, from which a cluster can be restored. The file
-// gives full control over the cluster, so only its owner may read it.
+// gives full control over the cluster, so only its owner may read it, and it is encrypted if the operator has given a
+// public key (decision 0120).
 import API
 import Glibc
 import KVCore
@@ -25,15 +26,17 @@ package struct LocalBackups {
         let (identity, store) = (try target.identity(), try await target.store())
         try Files.makeDirectory(directory, mode: 0o700)
         // A name has whole seconds.
-        let file: String? = try await Wait(seconds: 2).value {
+        let path: String? = try await Wait(seconds: 2).value {
             let path = "\(directory)/\(BackupName(UnixTime.text(Int64(Timestamp.nowSeconds() * 1000))).file)"
-            return Files.status(path) == nil ? path : nil
+            return Files.exists(path) || Files.exists(path + OffsiteName.suffix) ? nil : path
         }
-        guard let file else {
+        guard let path else {
             throw CommandFailure("a backup of this time exists already in \(directory): is the clock right?")
         }
-        let contents = try await Self.save(to: file, from: store, identity: identity, settings: target.settingsFile)
+        let (contents, file): (SnapshotContents, String) = try await Self.save(
+            to: path, from: store, identity: identity, settings: target.settingsFile, recipients: Self.recipients)
         printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
+        if file != path { printLine("Only the private key of the offsite backups opens it, as --identity-file.") }
         let removed = try keep.map { BackupName.surplus(try Files.list(directory), keep: $0) } ?? []
         for name in removed {
             try Files.remove("\(directory)/\(name)")
@@ -87,19 +90,40 @@ package struct LocalBackups {
         return CommandReport(lines: (backups.isEmpty ? [none] : table.lines) + notes, tree, status: status)
     }
 
-    /// `settings` is the file of the master's service, if it has one.
+    /// The public keys that the operator has given for offsite backups.
+    private static func recipients(in contents: SnapshotContents) throws -> [String] {
+        guard let record = contents.records.get(Key(OffsiteSettings.key)) else { return [] }
+        return OffsiteSettings(try JSON.parse(record.value)).recipients
+    }
+
+    /// `settings` is the file of the master's service, if it has one. If `recipients` names any, the backup is
+    /// encrypted, and its file gets a suffix.
     static func save(
-        to file: String, from member: StoreClient, identity: String, settings: String?
-    ) async throws -> SnapshotContents {
+        to file: String, from member: StoreClient, identity: String, settings: String?,
+        recipients: (SnapshotContents) throws -> [String] = { _ in [] }
+    ) async throws -> (contents: SnapshotContents, file: String) {
         let workDirectory = "\(Files.parent(of: file))/.\(Files.lastComponent(file)).\(getpid())"
         guard mkdir(workDirectory, 0o700) == 0 else { throw FileError("mkdir", workDirectory) }
         defer { do { try Files.removeTree(workDirectory) } catch { printError("\(error)") } }
-        try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
-        let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
-        try copyIdentity(identity, to: "\(workDirectory)/pki")
-        if let settings { try copySettings(settings, to: workDirectory) }
-        try pack(workDirectory, into: file)
-        return contents
+        let files: String = "\(workDirectory)/files"
+        try Files.makeDirectory(files, mode: 0o700)
+        try await member.saveSnapshot(to: "\(files)/\(BackupName.store)")
+        let contents = try SnapshotContents(path: "\(files)/\(BackupName.store)")
+        try copyIdentity(identity, to: "\(files)/pki")
+        if let settings { try copySettings(settings, to: files) }
+        var (packed, name): (String, String) = ("\(workDirectory)/packed", file)
+        try Subprocess.run(["tar", "-C", files, "--owner=0", "--group=0", "-czf", packed, "."], timeoutSeconds: 3600)
+        try Files.removeTree(files)
+        let keys: [String] = try recipients(contents)
+        if !keys.isEmpty {
+            try BackupPrograms(scratch: workDirectory).encrypt(
+                packed, recipients: keys, to: packed + OffsiteName.suffix)
+            (packed, name) = (packed + OffsiteName.suffix, file + OffsiteName.suffix)
+        }
+        // The file leaves the private directory only when it is complete, and no other user can read it.
+        try Files.changeMode(packed, 0o600)
+        try Files.renameDurably(packed, as: name)
+        return (contents, name)
     }
 
     /// Copies the settings file, and the files that its flags name.
@@ -120,24 +144,6 @@ package struct LocalBackups {
         let optionalFiles = SealedIdentity.optionalFiles.filter { Files.exists("\(identity)/\($0)") }
         for file in SealedIdentity.files + optionalFiles {
             try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target])
-        }
-    }
-
-    /// Packs `workDirectory` into the gzipped tar archive `file`, which appears only once it is complete.
-    private static func pack(_ workDirectory: String, into file: String) throws {
-        let partial = "\(file).part"
-        // Creates the file with mode 0600 before `tar` fills it, so that no other user can ever read the keys.
-        let descriptor = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw FileError("open", partial) }
-        defer { close(descriptor) }
-        do {
-            guard fchmod(descriptor, 0o600) == 0 else { throw FileError("chmod", partial) }
-            try Subprocess.run(
-                ["tar", "-C", workDirectory, "--owner=0", "--group=0", "-czf", partial, "."], timeoutSeconds: 3600)
-            try Files.renameDurably(partial, as: file)
-        } catch {
-            unlink(partial)
-            throw error
         }
     }
 }

@@ -22,7 +22,7 @@ package struct MasterRestore {
 
     /// A local file, an offsite backup, or the folder of offsite backups.
     private(set) var file: String
-    /// For an offsite backup: the file with the private key, and rclone's configuration.
+    /// The file with the private key of an encrypted backup, and rclone's configuration for an offsite one.
     package var identityFile: String?
     package var rcloneConfig: String?
     /// For a snapshot of kubeadm's etcd: its `pki` directory, and its EncryptionConfiguration.
@@ -49,11 +49,12 @@ package struct MasterRestore {
 
     /// A dry run restores into a temporary directory, and says what the backup holds. It needs no root.
     package func run(consent: Consent) async throws {
-        let isOffsite: Bool = file.hasSuffix(OffsiteName.suffix) || (file.contains(":") && !Files.exists(file))
-        guard identityFile != nil || !isOffsite else {
-            throw CommandFailure("an offsite backup needs its private key: --identity-file FILE")
+        if identityFile == nil {
+            guard Files.exists(file) || file.contains(":") else { throw CommandFailure("\(file): no such file") }
+            guard Files.exists(file), try !BackupPrograms.isEncrypted(file) else {
+                throw BackupPrograms.missingKey(of: file)
+            }
         }
-        guard identityFile != nil || Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         if consent == .dryRun {
             var rehearsal = self
             rehearsal.rehearse = true
@@ -118,10 +119,14 @@ package struct MasterRestore {
         try printRehearsal(try await local.plan(in: folder), in: folder)
     }
 
-    /// This restore for a local file. An offsite backup is downloaded and decrypted first.
+    /// This restore for a local file in the clear. A backup is downloaded and decrypted first, where it needs that.
     private func fetched(into workDirectory: String) throws -> MasterRestore {
         guard let identityFile else { return self }
         var local: MasterRestore = self
+        if Files.exists(file), !Files.isDirectory(file) {
+            local.file = try BackupPrograms(scratch: workDirectory).opened(file, identity: identityFile)
+            return local
+        }
         local.file = "\(workDirectory)/backup.tar.gz"
         let remote: OffsiteRemote = try OffsiteRemote(configuration: rcloneConfig, scratch: workDirectory)
         let name: String = file.hasSuffix(OffsiteName.suffix) ? file : try remote.newest(in: file)

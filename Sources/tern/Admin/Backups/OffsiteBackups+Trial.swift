@@ -60,7 +60,7 @@ extension OffsiteBackups {
         var remote: OffsiteRemote = try OffsiteRemote(
             configuration: "\(folder)/rclone.conf", scratch: folder, secondsMax: Self.stepSecondsMax)
         // The master logs the trial's standard output, and publishes its standard error.
-        remote.log = { printLine($0) }
+        remote.programs.log = { printLine($0) }
         let path: String = OffsiteRemote.path("trial-of-\(name)\(OffsiteName.suffix)", in: settings.remote)
         try Files.write(name, to: "\(folder)/text")
         try Subprocess.run(["tar", "-C", folder, "-czf", "\(folder)/trial", "text"])

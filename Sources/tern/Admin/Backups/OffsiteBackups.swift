@@ -34,6 +34,7 @@ package struct OffsiteBackups {
     package func disable(consent: Consent) async throws {
         try consent.obtain(
             "The cluster makes no more offsite backups, and forgets the remote's credentials. The backups at the remote stay."
+                + " Local backups are no longer encrypted."
         )
         for key in [OffsiteSettings.key, OffsiteSettings.proposalKey, OffsiteResult.key] {
             try await store.write(key, .none)
@@ -137,6 +138,7 @@ package struct OffsiteBackups {
         try await store.write(OffsiteSettings.proposalKey, .none)
         if let formerRenewal, formerRenewal != settings.renewalKey { try await store.write(formerRenewal, .none) }
         printLine("The leading master makes the next ones at '\(settings.schedule)', and keeps \(settings.keep).")
+        printLine("Local backups are encrypted to the same key from now on. Keep the private key outside the cluster.")
     }
 
     /// Waits for another backup of this machine.
@@ -194,7 +196,7 @@ package struct OffsiteBackups {
         result.name = BackupName(Timestamp.text(Double(result.succeededAt))).file + OffsiteName.suffix
         let revision: Revision = try await LocalBackups.save(
             to: "\(folder)/backup", from: store, identity: try target.identity(), settings: target.settingsFile
-        ).revision
+        ).contents.revision
         let path: String = OffsiteRemote.path(result.name, in: settings.remote)
         try remote.store("\(folder)/backup", as: path, recipients: settings.recipients) { returned in
             try Subprocess.run(["tar", "-C", folder, "--no-same-owner", "-xzf", returned], timeoutSeconds: 3600)

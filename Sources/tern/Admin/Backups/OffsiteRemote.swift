@@ -6,18 +6,15 @@ import Program
 import System
 
 struct OffsiteRemote {
-    /// The limit for each run of a program.
-    private let secondsMax: Int
     private let configuration: String?
-    /// A private directory that the caller removes.
-    private let scratch: String
-    /// Gets the output of a program that has failed. That may quote credentials, so it must stay on this machine.
-    var log: (String) -> Void = { printError($0) }
+    var programs: BackupPrograms
+
+    private var scratch: String { programs.scratch }
 
     /// Without a `configuration` file, rclone uses the caller's own settings.
     init(configuration: String?, scratch: String, secondsMax: Int = 2 * 3600) throws {
         try Self.requirePrograms()
-        (self.configuration, self.scratch, self.secondsMax) = (configuration, scratch, secondsMax)
+        (self.configuration, programs) = (configuration, BackupPrograms(scratch: scratch, secondsMax: secondsMax))
     }
 
     static func requirePrograms() throws {
@@ -49,20 +46,8 @@ struct OffsiteRemote {
         let encrypted: String = "\(scratch)/fetched"
         try rclone(["copyto"], path, encrypted)
         guard Files.exists(encrypted) else { throw CommandFailure("\(path) does not exist") }
-        try run(["age", "--decrypt", "--identity", try withoutBlanks(identity), "--output", file, encrypted])
+        try programs.decrypt(encrypted, identity: identity, to: file)
         try Files.remove(encrypted)
-    }
-
-    /// age refuses blanks around a key, which a pasted one often has. Returns the path of a file without them.
-    private func withoutBlanks(_ identity: String) throws -> String {
-        guard Files.status(identity)?.hasFileType(S_IFREG) == true else { return identity }
-        let text: String = try Files.text(identity)
-        let lines: [Substring] = text.split(whereSeparator: \.isNewline)
-        let keys: [Substring] = lines.map { $0.filter { !$0.isWhitespace }[...] }.filter { $0.hasPrefix("AGE-") }
-        guard !keys.isEmpty, lines.contains(where: { $0.first?.isWhitespace == true || $0.last?.isWhitespace == true })
-        else { return identity }
-        try Files.write(keys.joined(separator: "\n") + "\n", to: "\(scratch)/identity", mode: 0o600)
-        return "\(scratch)/identity"
     }
 
     /// The upload gets its name only after `check` has accepted what came back. The operator's private key is not
@@ -71,11 +56,8 @@ struct OffsiteRemote {
         let (key, encrypted, returned): (String, String, String) = (
             "\(scratch)/key", "\(scratch)/encrypted", "\(scratch)/returned"
         )
-        try run(["age-keygen", "-o", key])
-        try run(
-            ["age", "--encrypt", "--identity", key, "--output", encrypted] + recipients.map { "--recipient=\($0)" } + [
-                file
-            ])
+        try programs.run(["age-keygen", "-o", key])
+        try programs.encrypt(file, recipients: recipients, identity: key, to: encrypted)
         try rclone(["copyto"], encrypted, path + OffsiteName.unverified)
         try Files.remove(encrypted)
         do {
@@ -99,20 +81,7 @@ struct OffsiteRemote {
         for name in ["PATH", "HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"] {
             environment[name] = getenv(name).map { String(cString: $0) }
         }
-        return try run(
+        return try programs.run(
             ["rclone"] + command + options + ["--"] + paths, environment: configuration == nil ? nil : environment)
-    }
-
-    @discardableResult
-    private func run(_ arguments: [String], environment: [String: String]? = nil) throws -> String {
-        let result: SubprocessResult = try Subprocess.attempt(
-            arguments, environment: environment, timeoutSeconds: secondsMax)
-        guard result.status == 0 else {
-            log(String(result.output.split(whereSeparator: \.isNewline).suffix(2).joined(separator: " ").suffix(2000)))
-            throw CommandFailure(
-                "\(arguments.prefix(2).joined(separator: " ")): "
-                    + OffsiteCause.words(for: result.output, status: result.status))
-        }
-        return result.output
     }
 }

@@ -18,6 +18,8 @@ package struct Undeletion {
     private let time: SnapshotTarget
     /// A backup or a snapshot; nil for the running store.
     private let from: String?
+    /// The file with the private key, if the backup is encrypted.
+    package var identityFile: String?
 
     package init(_ target: ClusterTarget, at time: SnapshotTarget, from file: String?) {
         (self.target, self.time, from) = (target, time, file)
@@ -63,10 +65,13 @@ package struct Undeletion {
     private func pastObjects(
         _ selection: Selection, _ schema: SchemaTable, in folder: String
     ) async throws -> (objects: [DeletedObject], volumes: [String: JSON]) {
-        var file = from ?? "\(folder)/\(BackupName.store)"
+        var file = self.from ?? "\(folder)/\(BackupName.store)"
         let configuredKeyFile =
             target.layout == nil ? try target.machine.settings(.master)?["--encryption-provider-config"] : nil
         var keyFiles = [configuredKeyFile, KeyFile.path(try target.identity())]
+        let from: String? = try self.from.map {
+            try BackupPrograms(scratch: folder).opened($0, identity: identityFile)
+        }
         if let from, from.hasSuffix(".tar.gz") {
             try Subprocess.run(["tar", "-C", folder, "-xzf", from, "./\(BackupName.store)"], timeoutSeconds: 3600)
             file = "\(folder)/\(BackupName.store)"

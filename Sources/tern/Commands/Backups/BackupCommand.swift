@@ -15,7 +15,8 @@ struct BackupCommand: AsyncParsableCommand {
             abstract: "Save the cluster's data and identity to one file. The word 'create' may be left out.",
             discussion: """
                 Run it on a master. The file holds the identity's keys: keep it where only administrators can read \
-                it, and a copy on another machine. 'tern restore' restores the cluster from it.
+                it, and a copy on another machine. After 'tern offsite enable' it is encrypted to that command's \
+                public key. 'tern restore' restores the cluster from it.
                 """)
         @Argument(help: "The directory for the file.") var directory: String
         @Option(help: "Keep only this many backups in the directory. [default: all]") var keep: Int?

@@ -17,7 +17,8 @@ struct OffsiteCommand: ParsableCommand {
             discussion: "Every master needs age and rclone. Repeat the command to change the settings.")
 
         @Argument(help: "A folder for this cluster alone, as rclone names it: REMOTE:PATH.") var remote: String
-        @Option(help: "A public key of age or SSH that can open the backups. May be repeated.") var recipient: [String]
+        @Option(help: "A public key of age or SSH for all backups, local ones too. May be repeated.")
+        var recipient: [String]
         @Option(help: "rclone's configuration, with the remote. The cluster keeps a copy.") var rcloneConfig: String
         @Option(help: "When, as for a CronJob; in UTC.") var schedule: String = "0 3 * * *"
         @Option(help: "Keep so many backups.") var keep: Int = 14

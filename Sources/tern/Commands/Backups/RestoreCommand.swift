@@ -19,7 +19,8 @@ struct RestoreCommand: DestroyingCommand {
             "A file that 'tern backup' wrote; or an offsite backup, or its folder for the newest: REMOTE:PATH.",
             valueName: "file"))
     var backup: String?
-    @Option(help: "For an offsite backup: the file with the private key, from age-keygen.") var identityFile: String?
+    @Option(help: "For an encrypted backup: the file with the private key, from age-keygen.")
+    var identityFile: String?
     @Option(help: "For an offsite backup: rclone's configuration. [default: rclone's own]") var rcloneConfig: String?
     @Option(help: "If the file is a snapshot of kubeadm's etcd: that cluster's pki directory.") var kubeadmPki: String?
     @Option(help: "With --kubeadm-pki: kube-apiserver's EncryptionConfiguration.") var encryptionProviderConfig: String?

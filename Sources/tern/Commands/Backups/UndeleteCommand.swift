@@ -31,6 +31,8 @@ struct UndeleteCommand: ReportingCommand {
             Read the objects from this file, written by 'tern backup' or 'tern snapshot save', instead of from the \
             running store.
             """) var from: String?
+    @Option(help: "If that file is encrypted: the file with the private key, from age-keygen.")
+    var identityFile: String?
     @Flag(help: "Show what would come back, and change nothing.") var dryRun = false
     @Option(name: .output, help: "The form of the result. With --dry-run, yaml shows the objects.") var output = Format
         .text
@@ -45,6 +47,7 @@ struct UndeleteCommand: ReportingCommand {
         guard timeFlagCount == 1 || (timeFlagCount == 0 && from != nil) else {
             throw ValidationError("say when: one of --at, --ago and --revision")
         }
+        guard identityFile == nil || from != nil else { throw ValidationError("--identity-file needs --from") }
         guard output != .yaml || dryRun else { throw ValidationError("--output yaml is for --dry-run") }
         guard ago?.milliseconds ?? 1 > 0 else { throw ValidationError("--ago is a time such as 30m, 1h30m or 7d") }
     }
@@ -53,7 +56,8 @@ struct UndeleteCommand: ReportingCommand {
         let time: SnapshotTarget =
             try ago.map { .time(Int64(Timestamp.nowSeconds() * 1000) - $0.milliseconds) }
             ?? SnapshotTarget(at: at, revision: revision)
-        let undeletion = Undeletion(try cluster.target(changes: !dryRun, store: store), at: time, from: from)
+        var undeletion = Undeletion(try cluster.target(changes: !dryRun, store: store), at: time, from: from)
+        undeletion.identityFile = identityFile
         return try await undeletion.run(
             objects, namespace: namespace, output == .yaml ? .showObjects : dryRun ? .showSteps : .restore)
     }
