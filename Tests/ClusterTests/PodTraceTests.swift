@@ -70,6 +70,12 @@ import Testing
         #expect(found?.remedy?.contains(command) == true)
     }
 
+    @Test func `a registry that the node does not trust leads to the workers' settings`() {
+        let state: JSON = ["waiting": ["reason": "ErrImagePull", "message": "x509: certificate signed by unknown CA"]]
+        let found = trouble(pod(["phase": "Pending", "containerStatuses": [["name": "c", "state": state]]]))
+        #expect(found?.remedy?.hasPrefix("tern config set workers -- --registry-config FILE") == true)
+    }
+
     @Test func `the remedy for a silent node of the development cluster is a command of tern`() {
         var sources = PodTrace.Sources(pod: pod(["phase": "Pending"], spec: ["nodeName": "w1"]))
         let waiting = PodTrace(sources, now: Self.now).tree

@@ -168,6 +168,41 @@ struct SafeDefaultTests {
         #expect(cluster.run("kubectl get secret kept -o jsonpath={.data.a}") == "Yg==", "\(cluster.log(1))")
     }
 
+    @Test func `a worker that joins gets the cluster's settings for registries, and wrong ones fail its check`()
+        async throws
+    {
+        defer { cluster.remove() }
+        try await found()
+        let folder = cluster.folder, worker = "\(cluster.folder)/2/data/worker"
+        try Files.write("docker.io: {mirrors: ['https://mirror.example']}", to: "\(folder)/hosts")
+        try Files.write(#"{"auths": {"docker.io": {"auth": "dXNlcjpzZWNyZXQ="}}}"#, to: "\(folder)/login")
+        let flags = "--registry-config \(folder)/hosts --registry-login-file \(folder)/login"
+        let check =
+            "config check workers -- --name m2 --data-dir \(worker) --masters 10.99.0.1:6443 --node-ip 10.99.0.2"
+        #expect(cluster.tern(2, "\(check) \(flags)") == "")
+        #expect(cluster.tern(2, "\(check) --registry-config \(folder)/login").contains("'docker.io' is unknown"))
+        try Files.write(#"{"auths": {"docker.io": {}}, "credsStore": "pass"}"#, to: "\(folder)/helper")
+        #expect(cluster.tern(2, "\(check) --registry-login-file \(folder)/helper").contains("has no credentials"))
+        // The cluster keeps flags only for a role that it has. This worker is off.
+        let node = """
+            apiVersion: v1
+            kind: Node
+            metadata: {name: w1}
+            status: {conditions: [{type: Ready, status: Unknown, reason: NodeStatusUnknown}]}
+            """
+        try Files.write(node, to: "\(folder)/node")
+        #expect(cluster.run("kubectl create -f \(folder)/node").contains("created"))
+        let stored = cluster.tern(1, "config set workers @ -- \(flags)")
+        try #require(stored.contains("the flags are stored"), "\(stored)")
+        #expect(Shell.run("rm \(folder)/hosts \(folder)/login") == "")
+
+        let printed = cluster.tern(1, "init @").split(separator: "\n")
+        let join = try #require(printed.last { $0.hasPrefix("  tern join ") }).dropFirst("  tern ".count)
+        let joined = cluster.tern(2, "\(join) --name m2 --advertise-address 10.99.0.2 @")
+        let copies = Shell.run("cat \(worker)/cluster-flags/*/*-hosts \(worker)/cluster-flags/*/*-login")
+        #expect(copies.contains("https://mirror.example") && copies.contains("dXNlcjpzZWNyZXQ="), "\(joined)")
+    }
+
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {
         defer { cluster.remove() }
         _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")

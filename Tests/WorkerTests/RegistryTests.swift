@@ -129,6 +129,18 @@ struct RegistryTests {
         }
     }
 
+    @Test func `credentials of the file that a flag names open the registry`() async throws {
+        let file = try #require(PrivateRegistry.current).root + "/kept-logins.json"
+        let named = { (configuration: inout KubeletConfiguration) in configuration.registryLoginFile = file }
+        try await with("flag", named) { node in
+            let login: JSON = ["username": .string(PrivateRegistry.user), "password": .string(PrivateRegistry.password)]
+            let servers: JSON = ["auths": [node.registry.host: login]]
+            try Files.write(servers.serialized(), to: file)
+            node.run("kept", try node.registry.push("flag/app:1"))
+            _ = try await node.bench.wait("kept", running)
+        }
+    }
+
     @Test func `a node pulls its spare images with its own credentials, unless the disk lacks room`() async throws {
         let quick = { (configuration: inout KubeletConfiguration) in
             (configuration.housekeepingEvery, configuration.statusUpdateEvery) = (.second / 10, .second)
@@ -183,14 +195,8 @@ struct RegistryTests {
     @Test func `a mirror serves images of a registry that is out of reach`() async throws {
         try await with("mirror") { node in
             _ = try node.registry.push("mirrored/app:1")
-            let folder = node.registry.root + "/certs.d/registry.invalid"
-            try Files.makeDirectory(folder)
-            let hosts = """
-                server = "https://registry.invalid"
-                [host."http://\(node.registry.host)"]
-                  capabilities = ["pull", "resolve"]
-                """
-            try Files.write(hosts, to: folder + "/hosts.toml")
+            let hosts = try RegistryHosts(["registry.invalid": ["mirrors": [.string("http://\(node.registry.host)")]]])
+            #expect(try hosts.install(in: node.registry.root + "/certs.d") == [])
             node.put(secret: "far", PrivateRegistry.user, PrivateRegistry.password, for: "registry.invalid")
             node.run("mirrored", "registry.invalid/mirrored/app:1", secrets: ["far"])
             _ = try await node.bench.wait("mirrored", running)

@@ -197,12 +197,19 @@ package final class WorkerNode: Sendable {
         guard configuration.runtimeEndpoint == nil else {
             // Link the CNI plugins into /opt/cni/bin anyway, because most runtimes search only there.
             _ = CNIPlugins().linkIntoOneDirectory(logger)
+            if !configuration.registryHosts.isEmpty { logger.warning("an external runtime ignores --registry-config") }
             return nil
         }
         var containerd = Containerd(
             dataDirectory: configuration.dataDirectory, logFile: "\(configuration.dataDirectory)/containerd.log",
             proxy: configuration.pullProxy)
         containerd.snapshotter = Snapshotter.choose(in: configuration.dataDirectory, logger)
+        // A worker on a full disk must still start, because it frees that disk.
+        do throws(FileError) {
+            for registry in try configuration.registryHosts.install(in: containerd.hostsFolder) {
+                logger.notice("this machine's own hosts.toml for \(registry) overrides --registry-config")
+            }
+        } catch { logger.error("the settings of --registry-config are not in force: \(error)") }
         return ContainerdKeeper(
             containerd, node: configuration.name, client: client, group: group, logger: logger)
     }
@@ -236,6 +243,7 @@ package final class WorkerNode: Sendable {
         settings.evictionThresholds = configuration.evictionThresholds
         settings.credentialPlugins = configuration.credentialPlugins
         settings.credentialPluginDirectory = configuration.credentialPluginDirectory
+        settings.registryLoginFile = configuration.registryLoginFile
         settings.programs = .ofThisMachine
         settings.imagePullsMax = configuration.imagePullsMax
         (settings.shutdown, settings.pauseOrders) = (configuration.shutdown, configuration.pauseOrders)

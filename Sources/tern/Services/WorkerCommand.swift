@@ -107,6 +107,10 @@ package struct WorkerCommand: AsyncParsableCommand {
     var shutdownGracePeriod = "0s"
     @Option(help: "The part of --shutdown-grace-period that is reserved for critical pods.")
     var shutdownGracePeriodCriticalPods = "0s"
+    @Option(help: "A file in YAML or JSON that gives registries their 'mirrors' and their 'ca'.")
+    var registryConfig: String?
+    @Option(help: "The node's logins, as 'docker login' writes them. [default: /var/lib/kubelet/config.json]")
+    var registryLoginFile: String?
     @Option(help: "Registry credential provider plugins: a CredentialProviderConfig in YAML or JSON.")
     var imageCredentialProviderConfig: String?
     @Option(help: "The directory of the credential providers.")
@@ -198,6 +202,7 @@ package struct WorkerCommand: AsyncParsableCommand {
     private func applyFlags(to configuration: inout WorkerConfiguration) throws {
         try applyNetworkFlags(to: &configuration)
         try applyPodFlags(to: &configuration)
+        try applyRegistryFlags(to: &configuration)
         try applyLimitFlags(to: &configuration)
         configuration.build = ProgramBuild.current
         configuration.rotatesCertificates = rotateCertificates
@@ -303,6 +308,21 @@ package struct WorkerCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--image-credential-provider-config and --image-credential-provider-bin-dir go together")
         }
+    }
+
+    private func applyRegistryFlags(to configuration: inout WorkerConfiguration) throws {
+        if let registryConfig {
+            do { configuration.registryHosts = try RegistryHosts(try ConfigurationFile.read(registryConfig)) } catch {
+                throw ValidationError("--registry-config: \(error)")
+            }
+        }
+        guard let registryLoginFile else { return }
+        // With a credential helper, `docker login` leaves the entries empty.
+        let logins: JSONObject = try JSON.parse(try Files.read(registryLoginFile))["auths"]?.object ?? JSONObject()
+        guard logins.contains(where: { $0.value.object?.isEmpty == false }) else {
+            throw ValidationError("--registry-login-file has no credentials in 'auths'")
+        }
+        configuration.registryLoginFile = registryLoginFile
     }
 
     /// Applies the flags for NUMA, the Node, cgroups, pod limits, CPUs, image pulls and the machine's shutdown.

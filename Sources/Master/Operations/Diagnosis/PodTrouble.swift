@@ -150,8 +150,8 @@ package struct PodTrouble: Sendable {
         }
     }
 
-    /// If the registry denies access, the pod needs credentials. Otherwise the image name is wrong, and must be fixed
-    /// in the pod's owner.
+    /// If the registry denies access, the pod needs credentials. If the node cannot talk to it, the workers may
+    /// lack its settings. Otherwise the image name is wrong, and must be fixed in the pod's owner.
     private func remedy(forPullError message: String, container: String) -> String {
         // "nauthorized" matches both "Unauthorized" and "unauthorized".
         let words = ["denied", "nauthorized", "authentication", "forbidden"]
@@ -159,7 +159,12 @@ package struct PodTrouble: Sendable {
             return kubectl("create secret docker-registry pull --docker-server=... --docker-username=...")
                 + "   # then name it in imagePullSecrets"
         }
-        return kubectl("set image \(owner) \(container)=IMAGE")
+        let rename: String = kubectl("set image \(owner) \(container)=IMAGE")
+        guard ["dial tcp", "x509:", "HTTP response to HTTPS client"].contains(where: message.contains) else {
+            return rename
+        }
+        return "tern config set workers -- --registry-config FILE   # with a mirror or the registry's CA; "
+            + "for a wrong name: \(rename)"
     }
 
     /// The pod's owner as kubectl names it. A ReplicaSet whose name ends with the template hash is shown as its

@@ -86,7 +86,7 @@ package final class PodExecutor: Sendable {
         services = ServiceSource(client: client)
         images = ImageSource(
             runtime: runtime, objects: objects, pulled: PulledImages(rootDirectory: configuration.rootDirectory),
-            nodeConfiguration: configuration.rootDirectory + "/config.json",
+            nodeConfiguration: configuration.registryLoginFile ?? configuration.rootDirectory + "/config.json",
             plugins: CredentialPlugins(
                 configuration.credentialPlugins, directory: configuration.credentialPluginDirectory,
                 programs: configuration.programs, logger: logger), pullsMax: configuration.imagePullsMax,

@@ -89,6 +89,8 @@ package struct KubeletConfiguration: Sendable {
     /// The plugins in `credentialPluginDirectory` that provide credentials for image pulls.
     package var credentialPlugins: [CredentialPluginSettings] = []
     package var credentialPluginDirectory = ""
+    /// A Docker `config.json` with the node's credentials for registries; nil for the one in `rootDirectory`.
+    package var registryLoginFile: String?
     package var programs = ProgramRunner.none
     /// Serves `/tern/machine`: restarts for upgrades, and the faults of drills.
     package var control: (any HTTPService)?

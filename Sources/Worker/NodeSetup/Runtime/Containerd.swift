@@ -30,6 +30,8 @@ package struct Containerd: Sendable {
     }
 
     private var configurationFile: String { "\(dataDirectory)/containerd/config.toml" }
+    /// The folder with a `hosts.toml` for each registry that has settings.
+    package var hostsFolder: String { "\(dataDirectory)/containerd/certs.d" }
     /// The sandbox image as it was last imported.
     package var imageArchive: String { "\(dataDirectory)/containerd/pause.tar" }
 
@@ -145,7 +147,7 @@ package struct Containerd: Sendable {
                 bin_dir = "\(plugins)"
                 conf_dir = "/etc/cni/net.d"
               [plugins."io.containerd.grpc.v1.cri".registry]
-                config_path = "\(dataDirectory)/containerd/certs.d"
+                config_path = "\(hostsFolder)"
               [plugins."io.containerd.grpc.v1.cri".containerd]
                 snapshotter = "\(snapshotter.rawValue)"
                 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]

@@ -115,6 +115,9 @@ package struct WorkerConfiguration: Sendable {
     /// The image credential providers. Their executables are in `credentialPluginDirectory`.
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""
+    package var registryHosts: RegistryHosts = RegistryHosts()
+    /// A Docker `config.json` with the node's credentials for registries; nil for the one in the kubelet's directory.
+    package var registryLoginFile: String?
     /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
     /// The command that starts the node proxy.
