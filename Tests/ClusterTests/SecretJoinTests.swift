@@ -133,5 +133,10 @@ struct SecretJoinTests {
         reinstalled.end("KILL")
         let late: String = cluster.tern(1, words(1, more: "--timeout 2s"))
         #expect(late.contains("'tern replace NAME'") && Shell.run("ls \(cluster.folder)/1/data") == "", "\(late)")
+        for name in ["--control-plane-endpoint", "--api-address"] {
+            let alone: String = cluster.tern(1, words(1, masters: "10.99.0.1", more: "\(name) 10.99.0.2 --timeout 2s"))
+            #expect(alone.contains("A cluster answers at 10.99.0.2:6443 already"), "\(alone)")
+            #expect(Shell.run("ls \(cluster.folder)/1/data") == "")
+        }
     }
 }

@@ -67,7 +67,8 @@ struct MasterRollCall: Sendable {
         var founding = Founding(masters: entries, own: own)
         var lines: [String] = []
         let decision: Founding.Step? = try await wait.value {
-            let step: Founding.Step = founding.step(try await round(founding.asked))
+            let asked: [String] = founding.asked
+            let step: Founding.Step = founding.step(try await round(masters.filter { asked.contains($0.key) }))
             guard case .wait(let obstacles) = step else { return step }
             let present: [String] = obstacles.map { "\($0.key) \($0.value)" }.sorted()
             for line in present where !lines.contains(line) { printLine("Waiting: \(line).") }
@@ -88,13 +89,24 @@ struct MasterRollCall: Sendable {
                 of: master.host, records: try RemoteAddresses.resolve(master.host), preferred: family)
     }
 
+    /// The first of these addresses at which a cluster answers. A machine that waits for the others is none.
+    func occupied(among servers: [Backend]) async throws -> String? {
+        let answers = try await round(Dictionary(servers.map { ($0.description, $0) }) { first, _ in first })
+        return answers.filter { _, answer in
+            switch answer {
+            case .cluster, .stranger: true
+            case .empty, .otherSecret, .notReady, .silent: false
+            }
+        }.keys.min()
+    }
+
     /// Each round has connections of its own, because a master takes over the port of a machine that waited.
-    private func round(_ asked: [String]) async throws -> [String: FoundingAnswer] {
+    private func round(_ asked: [String: Backend]) async throws -> [String: FoundingAnswer] {
         let tls = try ClientTLS(trustRootsPEM: nil, skipsVerification: true)
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
         let answers: [String: FoundingAnswer] = await withTaskGroup(of: (String, FoundingAnswer).self) { group in
-            for (entry, master) in masters where asked.contains(entry) {
+            for (entry, master) in asked {
                 group.addTask { (entry, await ask(master, http)) }
             }
             var answers: [String: FoundingAnswer] = [:]
@@ -108,9 +120,11 @@ struct MasterRollCall: Sendable {
     private func ask(_ master: Backend, _ http: HTTPClient) async -> FoundingAnswer {
         let nonce: String = SealedIdentity.makeKey()
         do {
+            // Only a listed master's name must have a single address.
+            let host: String = masters[master.description] == nil ? master.host : try address(of: master).description
             var request = HTTPClientRequest(
                 method: "GET",
-                endpoint: HTTPEndpoint(host: try address(of: master).description, port: master.port, isSecure: true),
+                endpoint: HTTPEndpoint(host: host, port: master.port, isSecure: true),
                 target: "\(FoundingAnswer.path)?token=\(secret.tokenID)&nonce=\(nonce)", timeout: Self.answerTimeout)
             request.responseBytesMax = Self.answerBytesMax
             let response: HTTPClientResponse = try await http.send(request)

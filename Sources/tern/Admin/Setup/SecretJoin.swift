@@ -115,6 +115,10 @@ package struct SecretJoin {
                     + "tern remove \(place.name) --local")
             return try await rollCall.decide(own: nil)
         }
+        if let server = try await rollCall.occupied(among: try sharedServers(port: place.port)) {
+            printLine("A cluster answers at \(server) already, so this machine founds none, and can only join.")
+            return try await rollCall.decide(own: nil)
+        }
         let own = EmptyMaster(
             entry: place.entry, masters: rollCall.entries, name: place.name, run: SealedIdentity.makeKey())
         let anyAddress: String = place.address.contains(":") ? "::" : "0.0.0.0"
@@ -122,6 +126,13 @@ package struct SecretJoin {
         return try await FoundingPost(own: own, secret: secret).show(on: host, port: place.port) {
             try await rollCall.decide(own: own)
         }
+    }
+
+    /// The endpoint and the shared address. They still lead to a cluster whose listed masters were all reinstalled.
+    private func sharedServers(port: Int) throws -> [Backend] {
+        let given: ControlPlaneNames = try names.applied(to: ControlPlaneNames(), port: "\(port)")
+        let shared: Backend? = given.sharedAddress.map { Backend(host: $0.description, port: port) }
+        return [given.endpoint.flatMap { Backend($0) }, shared].compactMap(\.self)
     }
 
     private func found(_ place: Place) async throws {
