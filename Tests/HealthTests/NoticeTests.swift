@@ -163,6 +163,18 @@ private struct Sender {
         #expect(!sender.notice.hasAlerts)
     }
 
+    @Test func `a fault that ended while Alertmanager was out of reach still fires, for five minutes`() throws {
+        var sender = Sender()
+        sender.isReachable = false
+        sender.see([down], seconds: 10)
+        sender.see([], seconds: 590)
+        let alert: JSON = try #require(try sender.alerts().first)
+        #expect(alert["startsAt"] == "1970-01-01T00:16:40Z" && alert["endsAt"] == "1970-01-01T00:31:40Z")
+        sender.isReachable = true
+        sender.see([])
+        #expect(sender.messages.count == 1 && !sender.notice.hasAlerts)
+    }
+
     @Test func `evidence can neither call a Slack channel nor forge a line`() throws {
         var sender = Sender()
         sender.isReachable = false

@@ -109,7 +109,9 @@ package struct Notice: Sendable {
             "summary": "The cluster is \(finding.level.rawValue): \(finding.name) of \(finding.subject)",
             "description": finding.evidence, "mend": finding.remedy, "sender": sender
         ]
-        let end: Double = entry.stage.isOver ? entry.absentSince ?? now : now + Self.alertSeconds
+        var end: Double = entry.stage.isOver ? entry.absentSince ?? now : now + Self.alertSeconds
+        // Alertmanager tells nobody of an alert that arrives resolved. So this one fires, and then ends by itself.
+        if entry.stage == .passed { end = now + Self.resolvedSeconds }
         return Self.alert(labels, annotations, from: min(finding.since, end, now), to: end)
     }
 
