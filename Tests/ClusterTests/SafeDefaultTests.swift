@@ -140,6 +140,7 @@ struct SafeDefaultTests {
         let options = "--rclone-config \(folder)/rclone --recipient $(age-keygen -y \(folder)/key) @"
         let enabled = cluster.tern(1, "offsite enable far:\(folder)/far \(options)")
         try #require(enabled.contains("read it back"), "\(enabled)")
+        #expect(enabled.contains("give it a lifecycle rule"))
 
         let saved = cluster.tern(1, backup), listing = Shell.run(files)
         let file = try #require(listing.wholeMatch(of: /600 (\S+\.tar\.gz\.age)\n/), "\(saved)\(listing)").output.1

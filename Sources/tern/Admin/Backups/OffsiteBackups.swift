@@ -138,6 +138,7 @@ package struct OffsiteBackups {
         try await store.write(OffsiteSettings.proposalKey, .none)
         if let formerRenewal, formerRenewal != settings.renewalKey { try await store.write(formerRenewal, .none) }
         printLine("The leading master makes the next ones at '\(settings.schedule)', and keeps \(settings.keep).")
+        printLine("If the bucket keeps deleted files, as B2 does, give it a lifecycle rule that removes them.")
         printLine("Local backups are encrypted to the same key from now on. Keep the private key outside the cluster.")
     }
 
