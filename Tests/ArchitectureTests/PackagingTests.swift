@@ -1,6 +1,7 @@
 // Everything that the package holds beside the program fits the program: metrics in alerts are served, alerts are
 // documented, units start commands that exist. Nothing is built for it.
 import Foundation
+import TestSupport
 import Testing
 
 @Suite struct PackagingTests {
@@ -84,6 +85,19 @@ import Testing
             let version = versions[library.output.1.lowercased()] ?? ""
             #expect(version == library.output.2, "\(library.output.1) has the version '\(version)'")
         }
+    }
+
+    @Test(arguments: ["ansible", "cloud-init"], [(3, "installs\n"), (61, "[exit 1]\n")])
+    func `provisioning repeats an update that meets a lock, but not for ever`(
+        _ file: String, _ free: (attempt: Int, output: String)
+    ) throws {
+        let lines = try text("packaging/provision/\(file).yaml").split(separator: "\n")
+        let update = try #require(lines.first { $0.contains("apt-get update") })
+        let script = """
+            set -e; n=0; sleep() { :; }; apt() { n=$((n + 1)); [ $n -ge \(free.attempt) ]; }
+            \(update.replacing("apt-get", with: "apt")); echo installs
+            """
+        #expect(Shell.run("sh -c '\(script)'") == free.output)
     }
 
     @Test func `nothing in the package names a machine's paths`() throws {

@@ -26,6 +26,8 @@
     # The play never upgrades: `tern upgrade` does that, one machine at a time.
     - name: Install the package
       when: package.stdout != 'installed'
+      # The other masters would wait for this machine until their timeout.
+      any_errors_fatal: true
       block:
         - name: Download the package
           ansible.builtin.get_url:
@@ -37,7 +39,8 @@
         - name: Install the package and those that it needs
           ansible.builtin.shell: |
             set -e
-            apt-get update
+            # This command does not wait for a lock, which a machine often holds after its first boot.
+            for try in $(seq 60); do apt-get update && break; [ "$try" -lt 60 ]; sleep 10; done
             apt-get -o DPkg::Lock::Timeout=600 install -y --no-install-recommends wireguard-tools
             apt-get -o DPkg::Lock::Timeout=600 install -y --install-recommends /var/cache/tern.deb
             rm /var/cache/tern.deb

@@ -20,7 +20,8 @@ write_files:
     install_packages() { apt-get -o DPkg::Lock::Timeout=600 install -y "$@"; }
     if [ "$(dpkg-query -W -f '${db:Status-Status}' tern 2>/dev/null)" != installed ]; then
       dpkg --configure -a
-      apt-get update
+      # This command does not wait for a lock.
+      for try in $(seq 60); do apt-get update && break; [ "$try" -lt 60 ]; sleep 10; done
       install_packages --no-install-recommends wget ca-certificates wireguard-tools
       wget --no-verbose --retry-connrefused -O /var/cache/tern.deb "$package_url"
       echo "$package_sha256  /var/cache/tern.deb" | sha256sum --check
