@@ -156,7 +156,7 @@ struct FullDiskTests {
     }
 
     @Test func `a pod that fills the disk with a deleted file goes, and not its neighbour`() {
-        var machine = Machine(tenants: ["cache": Tenant(emptyDir: 3 * gibibyte), "log": Tenant(unlinked: 95 * gibibyte)]
+        var machine = Machine(tenants: ["cache": Tenant(emptyDir: 3 * gibibyte), "log": Tenant(unlinked: 83 * gibibyte)]
         )
         machine.run(checks: 20)
         #expect(machine.evicted == ["log"])

@@ -175,7 +175,7 @@ package struct Eviction: Sendable {
         func excess(_ pod: PodUsage) -> Int64 {
             switch signal {
             case .memory: pod.memoryBytes &- pod.spec.requests.memoryBytes
-            case .nodeFS, .imageFS: pod.diskBytes &- pod.spec.requests.storageBytes
+            case .nodeFS, .imageFS: pod.diskBytes &+ pod.unlinkedBytes &- pod.spec.requests.storageBytes
             case .nodeInodes, .imageInodes: pod.inodes
             case .processes: pod.group?.processes ?? 0
             }
@@ -206,8 +206,8 @@ package struct Eviction: Sendable {
                 + "\(claim.sample.used.inodes) files, and its size is \(quantity(claim.sizeBytes)). "
         }
         guard resource != "inodes", resource != "pids" else { return text }
-        if resource != "memory", let bytes = pod.unlinked.values.map(\.bytes).max(), bytes > 0 {
-            text += "The pod holds \(quantity(bytes)) in deleted files that are still open. "
+        if resource != "memory", pod.unlinkedBytes > 0 {
+            text += "The pod holds \(quantity(pod.unlinkedBytes)) in deleted files that are still open. "
         }
         for container in pod.containers {
             let used =
@@ -225,6 +225,8 @@ package struct Eviction: Sendable {
 }
 
 extension PodUsage {
+    fileprivate var unlinkedBytes: Int64 { unlinked.values.reduce(0) { $0 &+ $1.bytes } }
+
     /// The inodes of the pod's writable layers and emptyDir volumes.
     var inodes: Int64 {
         containers.reduce(0) { $0 &+ ($1.writableLayerInodes ?? 0) } &+ volumes.reduce(0) { $0 &+ $1.usedInodes }
