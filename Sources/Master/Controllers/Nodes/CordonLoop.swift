@@ -4,7 +4,7 @@ import API
 
 /// The cordon that a reboot or a removal sets. An annotation tells it from an operator's cordon, which stays.
 package enum TurnCordon {
-    static let annotation: String = "tern.local/cordoned-for-turn"
+    static let annotation: String = NodeView.turnCordonAnnotation
 
     /// Merge patches for a Node.
     package static var setting: JSON { patch(annotation: "true", unschedulable: true) }

@@ -57,6 +57,7 @@ package final class NodeView: Sendable {
     package let labels: [String: String]
     package let taints: [TimedTaint]
     package let unschedulable: Bool
+    static let turnCordonAnnotation: String = "tern.local/cordoned-for-turn"
     /// Whether planned work has cordoned it.
     let hasTurnCordon: Bool
     package let podCIDRs: [String]
@@ -98,7 +99,7 @@ package final class NodeView: Sendable {
         labels = json.labels
         taints = (json["spec", "taints"]?.elements ?? []).map { TimedTaint($0) }
         unschedulable = json["spec", "unschedulable"]?.bool ?? false
-        hasTurnCordon = json["metadata", "annotations", "tern.local/cordoned-for-turn"] != nil
+        hasTurnCordon = json["metadata", "annotations", Self.turnCordonAnnotation] != nil
         let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
         podFamilies = podCIDRs.map { CIDR($0)?.family }
