@@ -72,4 +72,51 @@ struct LeavingReplicaTests {
         stage.pods["old"]?["metadata", "deletionTimestamp"] = .string(Timestamp.seconds(epoch))
         #expect(allowed() == count)
     }
+
+    @Test func `a replacement counts for no budget that lacks its original`() throws {
+        var stage = asked()
+        stage.run("n1", on: "w2")
+        let budget: JSON = ["metadata": ["name": "b", "generation": 1], "spec": ["minAvailable": 1]]
+        let (pods, old) = (
+            stage.pods.filter { $0.key != "old" }.map { PodView($0.value) }, try #require(stage.pods["old"])
+        )
+        let changes = DisruptionPlan.changes(budget, pods: pods, others: [PodView(old)], now: epoch) { _ in
+            .success(nil)
+        }
+        let status = changes.updated(.podDisruptionBudgets, "status")?["status"]
+        #expect(status?["currentHealthy"] == 1 && status?["disruptionsAllowed"] == 0)
+    }
+
+    @Test func `a rollout ends a lost pod with its replacement before a healthy pod`() {
+        var deployment: JSON = ["metadata": ["name": "d", "namespace": "default", "uid": "d"]]
+        func template(_ version: String) -> JSON { ["metadata": ["labels": ["app": "web", "v": .string(version)]]] }
+        deployment["spec"] = [
+            "replicas": 2, "selector": ["matchLabels": ["app": "web"]], "template": template("3"),
+            "strategy": ["rollingUpdate": ["maxSurge": 2, "maxUnavailable": 0]]
+        ]
+        let sets = [("1", 2, 2), ("2", 1, 1), ("3", 1, 0)].map {
+            (version: String, replicas: Int64, available: Int64) -> JSON in
+            var set: JSON = ["metadata": ["name": .string("r" + version), "uid": .string("r" + version)]]
+            set["metadata", "namespace"] = "default"
+            set["metadata", "labels"] = ["app": "web"]
+            set["metadata", "annotations"] = ["deployment.kubernetes.io/revision": .string(version)]
+            set["metadata", "ownerReferences"] = [
+                ["apiVersion": "apps/v1", "kind": "Deployment", "name": "d", "uid": "d", "controller": true]
+            ]
+            set["spec"] = ["replicas": .int(replicas), "template": template(version)]
+            set["status"] = ["replicas": .int(replicas), "availableReplicas": .int(available)]
+            return set
+        }
+        var stage = ReplicaStage()
+        stage.lose("w1")
+        stage.step()
+        stage.run("n1", on: "w2")
+        let changes = DeploymentPlan.changes(
+            deployment, sets: sets, pods: ["r2": stage.pods.values.map { PodView($0) }], now: epoch)
+        var sizes: [String: Int64] = ["r1": 2, "r2": 1]
+        for case .update(.replicaSets, let set, _) in changes where set.name != "r3" {
+            sizes[set.name] = set["spec", "replicas"]?.int
+        }
+        #expect(sizes == ["r1": 2, "r2": 0])
+    }
 }

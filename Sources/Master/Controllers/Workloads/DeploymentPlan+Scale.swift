@@ -67,19 +67,28 @@ extension DeploymentPlan {
         guard old.contains(where: { $0.replicas > 0 }) else { return false }
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
         let minAvailable = replicas - rolloutLimits.unavailable
-        let newUnavailable = (new?.replicas ?? 0) - (new?.available ?? 0)
+        let newUnavailable = (new?.replicas ?? 0) - (new.map(healthy) ?? 0)
         let removable = total - minAvailable - newUnavailable
         guard removable > 0 else { return false }
         let cleaned = scaleDownUnhealthy(removable)
         return scaleDownAvailable(minAvailable) || cleaned > 0
     }
 
+    /// The available pods that Kubernetes would have too. The set's status also counts a lost pod's replacement, for
+    /// which no healthy pod may go.
+    private func healthy(_ draft: ReplicaSetDraft) -> Int64 {
+        let active: [PodView] = (podsBySet[draft.object.uid] ?? []).filter(\.isActive)
+        let originals: [PodView] = ReplicaLineage.originals(among: active)
+        return originals.count == active.count
+            ? draft.available : min(draft.available, Int64(originals.count(where: \.isReady)))
+    }
+
     /// Unhealthy pods of old ReplicaSets are removed first.
     /// Removes at most `removable` replicas, and returns how many it removed.
     private mutating func scaleDownUnhealthy(_ removable: Int64) -> Int64 {
         var dropped: Int64 = 0
-        for i in old.indices where dropped < removable && old[i].replicas > old[i].available {
-            let count = min(removable - dropped, old[i].replicas - old[i].available)
+        for i in old.indices where dropped < removable && old[i].replicas > healthy(old[i]) {
+            let count = min(removable - dropped, old[i].replicas - healthy(old[i]))
             scaleOld(i, to: old[i].replicas - count)
             dropped += count
         }
@@ -88,7 +97,7 @@ extension DeploymentPlan {
 
     /// Scales the old sets down while more than `minAvailable` pods are available. Returns whether any of them changed.
     private mutating func scaleDownAvailable(_ minAvailable: Int64) -> Bool {
-        var removable = all.reduce(Int64(0)) { $0 + min($1.available, $1.replicas) } - minAvailable
+        var removable = all.reduce(Int64(0)) { $0 + min(healthy($1), $1.replicas) } - minAvailable
         var changed = false
         for i in old.indices where removable > 0 && old[i].replicas > 0 {
             let count = min(old[i].replicas, removable)

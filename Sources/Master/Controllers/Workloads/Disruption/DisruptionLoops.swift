@@ -18,8 +18,12 @@ struct DisruptionLoops: ControllerArea {
             let sizes = ControllerSizes(
                 namespace: budget.namespace, caches: caches, scales: ScaleReader(client: leader.client, served: served))
             let ownerSizes = DisruptionPlan.needsSizes(budget) ? await sizes.read(pods.compactMap(\.owner)) : [:]
+            let others: [PodView] = Set(pods.flatMap(\.originals)).subtracting(pods.map(\.name))
+                .compactMap { caches.pods.get("\(budget.namespace)/\($0)") }
             var result = await leader.perform(
-                DisruptionPlan.changes(budget, pods: pods, now: leader.now()) { ownerSizes[$0] ?? .success(nil) })
+                DisruptionPlan.changes(budget, pods: pods, others: others, now: leader.now()) {
+                    ownerSizes[$0] ?? .success(nil)
+                })
             // Retry on a timer, because no cache event reports when an owner's replica count becomes available.
             if ownerSizes.values.contains(where: { $0.isUnknown }) {
                 result.requeueAfter = min(result.requeueAfter ?? .max, Self.retryMilliseconds)

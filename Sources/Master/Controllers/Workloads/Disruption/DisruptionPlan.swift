@@ -18,6 +18,8 @@ package struct DisruptionPlan: Sendable {
     /// How long a pod in `disruptedPods` counts as evicted while the cache does not show its deletion.
     static let evictionMilliseconds: Int64 = 120_000
 
+    private static let othersMilliseconds: Int64 = 5000
+
     /// Why a budget cannot be worked out.
     package struct Failure: Error, Sendable {
         package var message: String
@@ -32,10 +34,16 @@ package struct DisruptionPlan: Sendable {
     private var events: [Change] = []
 
     /// `pods` are the pods that the budget selects. A replacement counts only when its original has ended, so it allows
-    /// no eviction that Kubernetes would refuse.
-    package static func changes(_ budget: JSON, pods: [PodView], now: Int64, scale: Scale) -> [Change] {
-        var plan = DisruptionPlan(budget: budget, pods: ReplicaLineage.originals(among: pods), now: now)
-        return plan.run(scale)
+    /// no eviction that Kubernetes would refuse. That original may have other labels, and is then among `others`.
+    package static func changes(
+        _ budget: JSON, pods: [PodView], others: [PodView] = [], now: Int64, scale: Scale
+    ) -> [Change] {
+        let counted: [PodView] = ReplicaLineage.originals(among: pods + others).filter { pod in
+            !others.contains { $0 === pod }
+        }
+        var plan = DisruptionPlan(budget: budget, pods: counted, now: now)
+        // No event for this budget tells when one of the others ends.
+        return plan.run(scale) + (others.isEmpty ? [] : [.requeue(milliseconds: othersMilliseconds)])
     }
 
     private init(budget: JSON, pods: [PodView], now: Int64) {
