@@ -89,11 +89,14 @@ struct LocalDeviceTests {
         }
     }
 
-    @Test func `a device that has lost its file system is formatted only after the loss is accepted`() async throws {
+    @Test(arguments: [false, true])
+    func `a device that has lost its file system serves only after the loss is accepted`(isFormatted: Bool) async throws
+    {
         try await DeviceBench.with { bench in
             _ = try await bench.prepare("a")
             try bench.endPods()
             try Subprocess.run(["dd", "if=/dev/zero", "of=\(bench.device)", "bs=1M", "count=80", "conv=fsync"])
+            if isFormatted { try Subprocess.run(["mkfs.ext4", "-q", bench.device]) }
             #expect(try await bench.refusal().contains("tern volume accept-loss default/c"))
             let claim = try #require(bench.client.object(.persistentVolumeClaims, "default", "c"))
             var volume = try #require(bench.client.object(.persistentVolumes, "", "pv"))

@@ -219,6 +219,20 @@ struct LocalVolumeTests {
         }
     }
 
+    @Test func `the record of a volume in use follows its claim, and the meter learns of the volume`() async throws {
+        try await VolumeBench.with { bench in
+            try await bench.start()
+            #expect(bench.store.takeOpened().mapValues(\.name) == ["pvc-c": "c"] && bench.store.takeOpened().isEmpty)
+            var claim = bench.claim
+            claim["metadata", "labels"] = ["size": "large"]
+            bench.client.put(.persistentVolumeClaims, claim)
+            let volumes = ClaimedVolumes(rootDirectory: bench.root, client: bench.client, store: bench.store)
+            #expect(await volumes.expandVolumes(of: ["metadata": ["namespace": "default", "uid": "u"]]) == [])
+            try bench.endPods()
+            #expect(try await bench.store.idleVolumes().map(\.claim.labels) == [["size": "large"]])
+        }
+    }
+
     @Test func `fsGroup reaches the existing files of a new volume`() async throws {
         try await VolumeBench.with { bench in
             try await bench.use()

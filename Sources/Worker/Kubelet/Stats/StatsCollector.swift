@@ -59,6 +59,7 @@ package final class StatsCollector: Sendable {
 
     /// Collects, however recent the last collection is.
     func collectAgain() async throws(RuntimeError) -> NodeStats {
+        meter.learn(executor.volumes.local.takeOpened())
         await meter.update(await podsWithVolumes())
         let unlinked: UnlinkedFiles = await meter.unlinkedFiles()
         let now = Clock.steady()

@@ -151,6 +151,17 @@ final class VolumeMeter: Sendable {
         }
     }
 
+    /// Takes over claims by the names of their volumes, because a short pod may begin and end between two updates.
+    func learn(_ opened: [String: JSON]) {
+        state.withLock { state in
+            for (volume, claim) in opened where state.claims[path(ofVolume: volume)] == nil {
+                state.claims[path(ofVolume: volume)] = Claim(
+                    namespace: claim.namespace, name: claim.name, isMounted: false)
+                Self.record(claim, at: path(ofVolume: volume), in: &state)
+            }
+        }
+    }
+
     /// Measures the volumes on these file systems as often as the schedule allows, and the others as usual.
     func hurry(on devices: Set<UInt64>) { state.withLock { $0.schedule.shortDevices = devices } }
 

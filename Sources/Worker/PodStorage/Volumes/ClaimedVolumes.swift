@@ -183,18 +183,21 @@ package struct ClaimedVolumes {
             DriverVolumes.resizedStatusPatch(of: claim, to: size.quantity))
     }
 
-    /// Reads the claim only if the directory is missing, or is back after it was reported as lost.
+    /// Reports a directory that is missing, or is back after it was reported as lost, and keeps its record current.
     private func watchDirectory(of volume: JSON, claim name: String, _ pod: JSON) async throws {
         let path: String = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
         try await store.withTurn(of: volume.name) { [store, client] in
             let (exists, isOwn): (Bool, Bool) = try await TimedFileOperation.run("stat", path) {
                 (Files.exists(path), ReadyVolume.isSame(path, store.usage.mountPoint(volume.name, of: pod.uid)))
             }
-            guard !exists || (isOwn && store.isReportedLost(volume.name)) else { return }
+            guard !exists || isOwn else { return }
             let claim: JSON = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
             guard claim.uid == volume["spec", "claimRef", "uid"]?.string else { return }
             let gate: LocalVolumeGate = LocalVolumeGate(store: store, client: client, claim: claim, volume: volume)
-            if exists { return try await gate.report(nil) }
+            if exists {
+                if store.isReportedLost(volume.name) { try await gate.report(nil) }
+                return try await gate.refreshRecord()
+            }
             var failure: VolumeError = await gate.refusal(.missing)
             failure.eventReason = "VolumeLost"
             throw failure

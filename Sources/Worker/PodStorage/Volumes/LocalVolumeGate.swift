@@ -43,28 +43,36 @@ struct LocalVolumeGate: Sendable {
             return record
         }
         try await reportPresent(endsPermission: mayStartEmpty)
+        store.noteOpened(volume.name, by: claim)
         return record
     }
 
     /// Returns the path of a volume that an administrator or another provisioner has made, and throws if the directory
     /// that the claim's pods have used is gone. `hostPath` has the path and its type. The caller has the volume's turn.
     func openExisting(_ hostPath: JSON) async throws -> String {
-        let (given, isAccepted): (String, Bool) = (hostPath["path"]?.string ?? "", EmptyStart.isAllowed(volume, claim))
-        if presence != .unreported, !isAccepted {
-            let sighting: LocalVolumeSighting = try await TimedFileOperation.run(
-                "stat", given, seconds: Self.lookSecondsMax
-            ) {
-                let identity: String? = try store.folder.record(volume.name)?.identity
-                return try LocalVolumeSighting(
-                    at: Files.realPath(given) ?? given,
-                    expecting: .directory(identity: identity, isReportedLost: presence.cause != nil),
-                    now: Clock.coarseSeconds())
-            }
-            if sighting == .nothing { throw await refusal(.missing) }
-            // Other programs may share such a directory, so their writes mean a copy only after a loss.
-            if sighting == .unfinishedCopy, presence.cause != nil { throw await refusal(.beingCopied) }
-        }
+        try await requireData(at: hostPath["path"]?.string ?? "")
         let path: String = try await PodVolumes.validatedHostPath(hostPath)
+        try await note(path)
+        return path
+    }
+
+    private func requireData(at path: String) async throws {
+        guard presence != .unreported, !EmptyStart.isAllowed(volume, claim) else { return }
+        let sighting: LocalVolumeSighting = try await TimedFileOperation.run("stat", path, seconds: Self.lookSecondsMax)
+        {
+            let identity: String? = try store.folder.record(volume.name)?.identity
+            return try LocalVolumeSighting(
+                at: Files.realPath(path) ?? path,
+                expecting: .directory(identity: identity, isReportedLost: presence.cause != nil),
+                now: Clock.coarseSeconds())
+        }
+        if sighting == .nothing { throw await refusal(.missing) }
+        // Other programs may share such a directory, so their writes mean a copy only after a loss.
+        if sighting == .unfinishedCopy, presence.cause != nil { throw await refusal(.beingCopied) }
+    }
+
+    /// Takes the directory at `path`, if it is one, for the volume's own, and reports the data as present.
+    private func note(_ path: String) async throws {
         let isDirectory: Bool = try await TimedFileOperation.run("stat", path) {
             guard let real = Files.realPath(path), Files.isRealDirectory(real) else { return false }
             var record: LocalVolumeRecord = LocalVolumeRecord(claim: claim)
@@ -73,8 +81,17 @@ struct LocalVolumeGate: Sendable {
             if try store.folder.record(volume.name) != record { store.save(record, of: volume.name) }
             return true
         }
-        if isDirectory { try await reportPresent(endsPermission: isAccepted) }
-        return path
+        if isDirectory { try await reportPresent(endsPermission: EmptyStart.isAllowed(volume, claim)) }
+    }
+
+    /// Brings the claim and the PersistentVolume in the volume's record up to date. The caller has the volume's turn.
+    func refreshRecord() async throws {
+        try await TimedFileOperation.run("write", store.folder.path) {
+            guard let stored = try store.folder.record(volume.name) else { return }
+            var record: LocalVolumeRecord = stored
+            record.note(claim, volume)
+            if record != stored { store.save(record, of: volume.name) }
+        }
     }
 
     private func reportPresent(endsPermission: Bool) async throws {
@@ -121,13 +138,19 @@ struct LocalVolumeGate: Sendable {
         return provisioned > start
     }
 
-    /// Mounts the block device of a volume, and formats it only if the claim has never had data on it.
+    /// Mounts the block device of a volume, and formats it only if the claim has never had data on it. Another file
+    /// system without files is no more the data than a blank device.
     func openDevice(_ device: LocalDevice, at path: String, isReadOnly: Bool) async throws {
         let mayFormat: Bool = presence == .unreported || EmptyStart.isAllowed(volume, claim)
         do { try await device.mount(at: path, isReadOnly: isReadOnly, mayFormat: mayFormat) } catch is BlankDevice {
             throw await refusal(.missing)
         }
-        try await report(nil)
+        do { try await requireData(at: path) } catch {
+            // The next attempt must mount the device that has the volume's name by then.
+            try await TimedFileOperation.run("umount", path) { try Files.unmount(path) }
+            throw error
+        }
+        try await note(path)
     }
 
     /// Reports the loss, and returns the error for the pod's event.

@@ -11,6 +11,7 @@ package final class LocalVolumeStore: Sendable {
     private struct State {
         var startRevision: UInt64?
         var reportedLost: Set<String> = []
+        var opened: [String: JSON] = [:]
     }
 
     /// Kept volumes go early while less than this share of their file system is free.
@@ -44,6 +45,11 @@ package final class LocalVolumeStore: Sendable {
     func setReportedLost(_ isLost: Bool, _ name: String) {
         state.withLock { if isLost { $0.reportedLost.insert(name) } else { $0.reportedLost.remove(name) } }
     }
+
+    func noteOpened(_ name: String, by claim: JSON) { state.withLock { $0.opened[name] = claim } }
+
+    /// The claims of the volumes that pods have got since the last call, by the names of the volumes.
+    package func takeOpened() -> [String: JSON] { state.withLock { exchange(&$0.opened, with: [:]) } }
 
     /// Serializes all changes of one volume, of any type.
     func withTurn<Value: Sendable>(
