@@ -39,6 +39,7 @@ struct Progress: Sendable {
     var recovery: RecoveryRequest?
     /// The tick at which a heartbeat response last made the leader probe this peer or send it an empty append.
     var lastProbeTick: UInt64?
+    var largeProbe: LargeProbe?
     /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
     /// When the peer was last heard from, in ticks since the leader was elected (`LeaderState.elapsed`).
@@ -67,6 +68,7 @@ extension Progress {
     mutating func probe(from index: LogIndex, isSent: Bool = false) {
         next = max(index, match.next)
         state = .probe(isSent: isSent)
+        largeProbe?.isInFlight = false
     }
 
     /// Records that the peer has acknowledged the entries up to `index`. `base` is the leader's last compacted index.
@@ -74,11 +76,12 @@ extension Progress {
         if index > match { stalledTicks = 0 }
         match = max(match, index)
         let hasAcknowledgedAllSent = next <= match.next
+        let isBeforeProbe: Bool = next == match.next
         next = max(next, match.next)
         switch state {
         case .probe:
             // An index below the probed one answers an older message, for example the first of two snapshots.
-            if hasAcknowledgedAllSent { state = .replicate(Inflights()) }
+            if hasAcknowledgedAllSent { beginReplicating(isBeforeProbe: isBeforeProbe) }
         case .replicate(var inflights):
             // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
             state = .probe(isSent: true)
@@ -90,6 +93,18 @@ extension Progress {
         }
     }
 
+    /// Ends probing. If the peer has acknowledged just the entries before a large probe, that probe counts as sent. If
+    /// it has more, it may ignore the probe, as it does any append that begins below its commit index.
+    private mutating func beginReplicating(isBeforeProbe: Bool) {
+        var inflights = Inflights()
+        if let sent = largeProbe, sent.isInFlight, isBeforeProbe {
+            inflights.add(last: sent.last, bytes: sent.bytes)
+            next = sent.last.next
+        }
+        state = .replicate(inflights)
+        largeProbe?.isInFlight = false
+    }
+
     /// Handles a rejected append: the entry at `index` did not match, and the logs may match up to `hint`. A stale
     /// rejection changes nothing. If the rejection gives no new information, the next probe waits for a heartbeat.
     /// `committed` is the leader's commit index.
@@ -99,9 +114,10 @@ extension Progress {
         switch state {
         case .snapshot: return
         case .replicate:
-            guard index > match else { return }
+            guard index > match, largeProbe?.answersQuestion(byRejectionAt: index) != true else { return }
             probe(from: min(index, hint.next))
         case .probe:
+            if largeProbe?.isLost(byRejectionAt: index) == true { return probe(from: min(next, hint.next)) }
             guard index == next.previous else { return }
             // The follower lost entries that it had acknowledged, so they no longer count. `match` still covers the
             // committed entries: heartbeats then carry their index until the follower notices and reports the loss.

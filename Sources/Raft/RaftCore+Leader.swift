@@ -91,7 +91,7 @@ extension RaftCore {
         answerRecoveryRequests()
         guard isLeader, mayProbeAgain(at: position) else { return }
         switch leaderState.progress[position].state {
-        case .probe: leaderState.progress[position].state = .probe(isSent: false)
+        case .probe: probeAgain(at: position)
         // A peer with a damaged log ignores the commit index in heartbeats. It needs an append, which also identifies
         // an entry.
         case .replicate
@@ -100,6 +100,18 @@ extension RaftCore {
         case .replicate, .snapshot: return
         }
         leaderState.progress[position].lastProbeTick = ticks
+    }
+
+    /// Repeats a small probe, and asks whether a large one has arrived.
+    private mutating func probeAgain(at position: Int) {
+        let progress: Progress = leaderState.progress[position]
+        guard let sent = progress.largeProbe, sent.isInFlight, let term = log.term(at: sent.last) else {
+            leaderState.progress[position].largeProbe?.isInFlight = false
+            return leaderState.progress[position].state = .probe(isSent: false)
+        }
+        leaderState.progress[position].largeProbe?.questions += 1
+        let previous = EntryID(index: sent.last, term: term)
+        send(to: progress.id, .append(.init(previous: previous, entries: [], commit: commitIndex)))
     }
 
     /// Whether the leader may probe this follower again. That is allowed about once per heartbeat interval, because
@@ -202,7 +214,12 @@ extension RaftCore {
             inflights.add(last: last, bytes: entries.reduce(0) { $0 + $1.cost })
             leaderState.progress[position].state = .replicate(inflights)
             leaderState.progress[position].next = last.next
-        case .probe: leaderState.progress[position].state = .probe(isSent: true)
+        case .probe:
+            leaderState.progress[position].state = .probe(isSent: true)
+            let bytes: Int = entries.reduce(0) { $0 + $1.cost }
+            guard bytes > LargeProbe.smallBytesMax else { return }
+            let earlier: LargeProbe? = leaderState.progress[position].largeProbe
+            leaderState.progress[position].largeProbe = LargeProbe(last: last, bytes: bytes, after: earlier)
         case .snapshot: break
         }
     }
@@ -248,18 +265,17 @@ extension RaftCore {
     /// Reports a new connection to a peer, which may run on another disk than before. A leader repeats its first entry,
     /// so that the peer compares it with its log before it takes or confirms anything else.
     package mutating func connected(to peer: PeerID) {
-        guard isLeader, let position = leaderState.position(of: peer),
-            leaderState.termStart <= sendLimit(leaderState.progress[position])
-        else { return }
+        guard isLeader, let position = leaderState.position(of: peer) else { return }
+        leaderState.progress[position].largeProbe?.isInFlight = false
+        guard leaderState.termStart <= sendLimit(leaderState.progress[position]) else { return }
         send(to: peer, openingAppend)
     }
 
     /// Reports that the transport dropped messages to this peer. The leader goes back to probing it.
     package mutating func peerUnreachable(_ peer: PeerID) {
-        guard isLeader, let position = leaderState.position(of: peer), leaderState.progress[position].isReplicating
-        else {
-            return
-        }
+        guard isLeader, let position = leaderState.position(of: peer) else { return }
+        leaderState.progress[position].largeProbe?.isInFlight = false
+        guard leaderState.progress[position].isReplicating else { return }
         let match = leaderState.progress[position].match
         leaderState.progress[position].probe(from: match.next)
     }

@@ -39,7 +39,11 @@ struct WatermarkTests {
     private func take(roomOf store: StoreProcess, _ data: String, butBytes bytes: Int) -> String {
         let ballast = store.outside("\(data)/ballast")
         let descriptor = open(ballast, O_CREAT | O_WRONLY, 0o600)
-        #expect(posix_fallocate(descriptor, 0, off_t(freeBytes(store.outside(data)) - bytes)) == 0)
+        // The store may allocate its reserves in between.
+        let isTaken = (0..<10).contains { _ in
+            posix_fallocate(descriptor, 0, off_t(freeBytes(store.outside(data)) - bytes)) == 0
+        }
+        #expect(isTaken)
         close(descriptor)
         return ballast
     }

@@ -79,6 +79,7 @@ def own_disk(cluster: Cluster, master: str) -> Iterator[Path]:
             copy(cluster, store, aside)
             cluster.run("umount", store)
             shutil.rmtree(store)
+            store.with_suffix(".mount").unlink(missing_ok=True)
             shutil.rmtree(aside / "lost+found")
             aside.rename(store)
             image.unlink()

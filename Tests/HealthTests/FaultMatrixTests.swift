@@ -107,8 +107,11 @@ struct FaultMatrixTests {
     ]
     private static let vitals: [Fault] = [
         .vital("unreached", ["m3"], "master-api-blocked m3"), .vital("syncSeconds", 12.5, "master-disk-slow m2"),
+        .vital("lostFiles", "the disk at /data was unmounted", "master-files-lost m2"),
+        .vital("restoredFiles", "raft.log was deleted", "master-files-lost m2"),
         .vital("unready", "its disk hangs", "master-not-ready m2"), .vital("isDiskLow", true, "master-disk-low m2"),
         .vital("quotaBytes", 1100, "store-nearly-full cluster"), .vital("refusesGrowth", true, "store-full cluster"),
+        .vital("isHistoryShort", true, "store-history-short cluster"),
         .vital("memoryRoomBytes", 1_000_000, "master-memory-low m2"),
         .vital("damaged", ["m3"], "store-damaged cluster"), .vital("isCopy", true, "restored-copy cluster"),
         .vital("isUndecided", true, "store-undecided cluster"), .vital("isInSafeMode", true, "master-safe-mode m2"),

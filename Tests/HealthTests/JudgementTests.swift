@@ -138,6 +138,16 @@ struct JudgementTests {
         #expect(Verdict(told: nil, seeing: Scene().evidence, now: 0).level == .atRisk)
     }
 
+    @Test(arguments: ["isHistoryShort", "refusesGrowth"])
+    func `a finding about the store's space names the heaviest writer of all masters`(vital: String) {
+        var scene = Scene()
+        scene.setVital(vital, true, on: "m1")
+        scene.setVital("heavyWriter", ["account": "modest", "object": "pods a/b", "bytes": 5], on: "m1")
+        scene.setVital("heavyWriter", ["account": "careless", "object": "configmaps c/big", "bytes": 9], on: "m2")
+        let texts = Verdict(told: nil, seeing: scene.evidence, now: 0).findings.map(\.evidence)
+        #expect(texts.contains { $0.hasSuffix("careless writes most, above all to configmaps c/big") }, "\(texts)")
+    }
+
     @Test mutating func `for the doctor a single master without backups is at risk, but no trouble`() {
         var scene = Scene(masters: ["m1"])
         scene.setEverywhere("offsite", .null)

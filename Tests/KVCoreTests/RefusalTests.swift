@@ -41,7 +41,7 @@ import Testing
         if case .failure(.overloaded)? = lab.outcomes[ticket] { refused += 1 }
     }
     #expect(refused > 5 && lab.cores[leader].raft.logBytes < 10_000)
-    lab.cores[leader].stateDurable(at: lab.cores[leader].state.appliedIndex)
+    for i in 0..<3 { lab.cores[i].stateDurable(at: lab.cores[i].state.appliedIndex) }
     #expect(lab.run(command, at: leader) != nil)
 }
 

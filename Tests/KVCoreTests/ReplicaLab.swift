@@ -105,8 +105,9 @@ struct ReplicaLab {
             if case .raft(let message) = envelope.message, case .readIndex = message.body { readRequests += 1 }
             let to = Int(envelope.to.rawValue) - 1
             guard cores.indices.contains(to), !cut.contains(to), !cut.contains(i), !mute.contains(i) else { continue }
-            if holdsPieces, case .snapshotChunk(let chunk) = envelope.message {
-                pieces.append((i, to, chunk))
+            if holdsPieces, case .snapshotChunk(let chunk) = envelope.message, !chunk.isQuestion || !pieces.isEmpty {
+                // A question cannot overtake a piece, so it is lost if one waits.
+                if !chunk.isQuestion { pieces.append((i, to, chunk)) }
             } else {
                 cores[to].receive(envelope.message, from: cores[i].id)
             }

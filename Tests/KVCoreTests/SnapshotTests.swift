@@ -107,19 +107,33 @@ private struct Late {
     #expect(late.hasCaughtUp)
 }
 
-@Test func `a snapshot that is not needed any more ends`() {
+@Test func `a snapshot whose last answer is lost is not sent again`() {
     var late = Late()
     late.lab.slow = [late.other]
-    // All pieces arrive, but the answers to the leader are lost.
     while let piece = late.lab.pieces.first {
         if piece.chunk.message != nil { late.lab.mute = [late.other] }
         late.lab.deliverPiece()
-        if late.lab.mute == [late.other] { break }
     }
-    late.lab.pieces = []
     late.lab.pass(6_000)
+    #expect(late.lab.cores[late.leader].transfers.count == 1)
     late.lab.mute = []
-    late.lab.pieces = []
+    late.lab.pass(1000)
+    #expect(late.lab.pieces.isEmpty && late.lab.cores[late.leader].transfers.isEmpty)
+    late.lab.save(late.other)
+    late.lab.pass(2000)
+    #expect(late.lab.pieces.isEmpty && late.hasCaughtUp && late.lab.cores[late.other].statesInstalled == 1)
+}
+
+@Test func `a snapshot that is not needed any more ends`() {
+    var late = Late()
+    late.lab.slow = [late.other]
+    while let piece = late.lab.pieces.first {
+        if piece.chunk.message != nil { late.lab.mute = [late.other] }
+        late.lab.deliverPiece()
+    }
+    // The leader gives up, and later begins a second one, while the follower still installs the first.
+    late.lab.pass(301_000)
+    late.lab.mute = []
     for _ in 0..<100 where late.lab.pieces.isEmpty { late.lab.pass(10) }
     #expect(late.lab.pieces.count == 1, "a second snapshot begins")
     late.lab.save(late.other)
@@ -129,28 +143,36 @@ private struct Late {
     #expect(late.lab.pieces.isEmpty && late.hasCaughtUp && late.lab.cores[late.other].statesInstalled == 1)
 }
 
-@Test func `a lost piece is sent again, and none before it`() {
+@Test func `a piece that is still on its way is not sent again`() {
     var late = Late()
-    var sent: [UInt64] = []
-    var transfers: Set<UInt64> = []
-    var lost: Set<UInt64> = []
-    while let piece = late.lab.pieces.first?.chunk {
-        sent.append(piece.sequence)
-        transfers.insert(piece.transfer)
-        // Different pieces are lost on their way, each once.
-        if piece.sequence % 3 == 2, lost.insert(piece.sequence).inserted {
-            late.lab.pieces.removeFirst()
-            for _ in 0..<100 where late.lab.pieces.isEmpty { late.lab.pass(10) }
-            #expect(late.lab.pieces.first?.chunk == piece, "the one that is missing is asked for")
-        } else {
-            late.lab.deliverPiece()
-        }
-    }
-    #expect(lost.count >= 2 && sent.count == Set(sent).count + lost.count && sent == sent.sorted(), "\(sent)")
-    #expect(transfers.count == 1 && sent.filter { $0 == 0 }.count == 1)
-    late.lab.holdsPieces = false
+    late.lab.pass(60_000)
+    #expect(late.lab.pieces.count == 1)
+}
+
+@Test func `a snapshot resumes after a cut with the first piece that was lost, and shows its progress`() throws {
+    var late = Late()
+    for _ in 0..<3 { late.lab.deliverPiece() }
+    let lost = try #require(late.lab.pieces.first?.chunk)
+    let progress = try #require(late.lab.cores[late.leader].transfers.first)
+    #expect(late.lab.pieces.count > 1 && progress.bytes < progress.totalBytes)
+    (late.lab.pieces, late.lab.cut) = ([], [late.other])
+    late.lab.pass(60_000)
+    late.lab.cut = []
+    for _ in 0..<100 where late.lab.pieces.isEmpty { late.lab.pass(10) }
+    #expect(late.lab.pieces.map(\.chunk) == [lost])
+    while late.lab.pieces.first?.chunk.message == nil, !late.lab.pieces.isEmpty { late.lab.deliverPiece() }
+    #expect(late.lab.cores[late.leader].transfers.first?.bytes ?? 0 > progress.bytes)
+    late.stream(0)
     late.lab.pass(1000)
     #expect(late.lab.cores[late.other].statesInstalled == 1 && late.hasCaughtUp)
+}
+
+@Test func `copies of a piece, as earlier releases send them, get no answers that would multiply them`() throws {
+    var late = Late()
+    let first = try #require(late.lab.pieces.first?.chunk)
+    late.lab.deliverPiece()
+    late.lab.cores[late.other].receive(.snapshotChunk(first), from: late.lab.cores[late.leader].id)
+    #expect(late.lab.cores[late.other].takeOutput() == nil)
 }
 
 @Test func `a stray piece of an earlier snapshot does not end the one that is under way`() {

@@ -233,7 +233,10 @@ import Testing
                 Txn(success: [.put(Key("k\(i % 700)"), Array(repeating: 7, count: 300), lease: i % 9 == 0 ? id : .none)]
                 ))
         }
-        var source = SnapshotSource(driver.machine)
+        // Its history stays below the limit of 64 KiB.
+        _ = driver.apply(.compact(Revision(driver.machine.revision.rawValue - 50)))
+        #expect(driver.machine.history.count >= 50)
+        var source = SnapshotSource(driver.machine, pieceBytes: 64 << 10)
         var sink = SnapshotSink()
         var pieces = 0
         while !source.isDone {
@@ -247,6 +250,20 @@ import Testing
         #expect(copy.stateBytes == driver.machine.stateBytes)
         #expect(copy.history == driver.machine.history)
         #expect(copy.leases[id]?.keys == driver.machine.leases[id]?.keys)
+    }
+
+    /// The limit is 64 KiB for the first state, a twentieth of the second, and less than one revision of the third.
+    @Test(arguments: [(100, 300), (1000, 3000), (2, 100_000)])
+    func `a snapshot carries as much recent history as its limit allows`(keys: Int, valueBytes: Int) throws {
+        var driver = Driver()
+        for i in 0..<2 * keys { driver.put("k\(i % keys)", String(repeating: "v", count: valueBytes)) }
+        var source = SnapshotSource(driver.machine), sink = SnapshotSink()
+        while !source.isDone { try sink.add(source.next()) }
+        let sent = try #require(sink.finish()).history, all = driver.machine.history
+        let limit = max(64 << 10, driver.machine.stateBytes / 20)
+        #expect(!sent.isEmpty && sent == Array(all.suffix(sent.count)))
+        #expect(sent.count == 1 || sent.reduce(0) { $0 + $1.bytes } <= limit)
+        #expect(all.suffix(sent.count + 1).reduce(0) { $0 + $1.bytes } > limit)
     }
 
     @Test func `peer messages survive their byte form and damaged ones are refused or different`() throws {

@@ -65,14 +65,7 @@ private func whileFull(_ file: String, _ body: () throws -> Void) throws {
         try disk.state.write(put(400_000, &machine))
         let log = directory.path + "/state.sqlite-wal"
         try whileFull(log) {
-            let next = put(200_000, &machine)
-            #expect(throws: DiskError.self) { try disk.state.write(next) }
-            var waited = 0
-            try disk.state.write(next) {
-                waited += 1
-                return waited < 20
-            }
-            #expect(waited == 1)
+            try disk.state.write(put(200_000, &machine))
         }
         #expect(try disk.state.checkpoint() == machine.appliedIndex)
     }
@@ -84,16 +77,11 @@ private func whileFull(_ file: String, _ body: () throws -> Void) throws {
         var machine = disk.machine
         let next = put(800_000, &machine)
         try whileFull(directory.path + "/state.sqlite-wal") {
-            var waited = 0
-            #expect(throws: DiskError.self) {
-                try disk.state.write(next) {
-                    waited += 1
-                    return waited < 20
-                }
-            }
-            #expect(waited == 20)
+            let results = [try disk.state.writeIfRoom(next), try disk.state.writeIfRoom(next)]
+            #expect(results == [false, false])
         }
-        try disk.state.write(next)
+        // The next changes build on those that wait.
+        try disk.state.write(put(10, &machine))
         #expect(try disk.state.checkpoint() == machine.appliedIndex)
         #expect(
             try disk.state.history(after: Revision(1), through: machine.revision).last?.revision == machine.revision)

@@ -120,14 +120,27 @@ struct Directory {
     func `an altered revision of the history is not served, and the next start does not use the state`(
         _ isEncoded: Bool
     ) throws {
-        let directory = try Directory(compacted: 40)
+        // Only a reader finds the revision: a start reads the latest 16 MiB of history, and what is not folded yet.
+        let directory = try Directory(compacted: 40, value: Array(repeating: 1, count: 256 << 10))
         defer { removeAll(directory.path) }
+        do {
+            let disk = try ReplicaDisk(path: directory.path, initial: .empty)
+            var machine = directory.machine
+            for _ in 0..<16 {
+                _ = machine.apply(Entry(term: Term(1), index: machine.appliedIndex.next, kind: .empty))
+                var changes = machine.takeChanges()
+                changes.configuration = three
+                try disk.state.write(changes)
+            }
+            _ = try disk.state.checkpoint()
+        }
         let file = directory.path + "/state.sqlite"
         // Alters the value; checks of the bytes around it would not find that.
-        let altered = "CAST(substr(events, 1, 9) || x'77' || substr(events, 11) AS BLOB)"
+        let altered = "CAST(substr(events, 1, 99) || x'77' || substr(events, 101) AS BLOB)"
         try execute("UPDATE history SET events = \(altered) WHERE revision = 20", file)
         do {
-            let store = try StateStore(path: file)
+            let disk = try ReplicaDisk(path: directory.path, initial: .empty), store = disk.state
+            #expect(!disk.isStateDamaged)
             let before = try store.encodedHistory(after: Revision(9), through: Revision(19))
             #expect(before.map(\.revision.rawValue) == Array(10...19))
             #expect(throws: DiskError.self) {

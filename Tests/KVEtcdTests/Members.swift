@@ -8,6 +8,8 @@ final class Members {
 
     let folder: String
     let names: [String]
+    /// Precedes the commands that use the network, for example to enter a namespace.
+    var prefix = ""
     private var ports: [String: (client: Int, peer: Int)] = [:]
     private var processes: [String: ChildProcess] = [:]
 
@@ -31,7 +33,7 @@ final class Members {
     /// `with`: the members in its flags; by default all.
     func start(_ name: String, data: String? = nil, with others: [String]? = nil, _ flags: String = "") {
         let command = [
-            "\(TernProgram.command) kv --name \(name) --data-dir \(data ?? self.data(name))",
+            "\(prefix)\(TernProgram.command) kv --name \(name) --data-dir \(data ?? self.data(name))",
             "--listen-client-urls \(client(name)) --advertise-client-urls \(client(name))",
             "--listen-peer-urls \(peer(name)) --initial-advertise-peer-urls \(peer(name))",
             "--initial-cluster \(cluster(others ?? names)) \(flags)"
@@ -60,7 +62,8 @@ final class Members {
     /// Whether the member answers a linearizable read.
     func isServing(_ name: String) -> Bool {
         Shell.succeeds(
-            "etcdctl --endpoints=\(client(name)) --command-timeout=5s get serving", environment: ["ETCDCTL_API": "3"])
+            "\(prefix)etcdctl --endpoints=\(client(name)) --command-timeout=5s get serving",
+            environment: ["ETCDCTL_API": "3"])
     }
 
     /// Whether each member lists the client URLs of all. A new cluster serves before its directory has every member,
@@ -77,12 +80,14 @@ final class Members {
     func etcdctl(_ name: String, _ arguments: String) -> String {
         let patience = arguments.contains("--command-timeout") ? "" : "--command-timeout=60s"
         return Shell.run(
-            "timeout 60 etcdctl --endpoints=\(client(name)) \(patience) \(arguments)", environment: ["ETCDCTL_API": "3"]
-        )
+            "\(prefix)timeout 60 etcdctl --endpoints=\(client(name)) \(patience) \(arguments)",
+            environment: ["ETCDCTL_API": "3"])
     }
 
     /// Runs a command of the program in the common folder; returns its output, and its exit code unless that is 0.
-    func tern(_ arguments: String) -> String { Shell.run("cd \(folder) && \(TernProgram.command) \(arguments)") }
+    func tern(_ arguments: String) -> String {
+        Shell.run("cd \(folder) && \(prefix)\(TernProgram.command) \(arguments)")
+    }
 
     /// The members' IDs by name, as one member lists them.
     func numbers(_ name: String) -> [String: String] {

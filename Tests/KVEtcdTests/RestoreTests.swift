@@ -23,6 +23,23 @@ import Testing
         try contents.begin(after: 1000).write(to: directory, members: [me], me: me.id, cluster: 77)
     }
 
+    @Test func `a snapshot has the history that was compacted while it was written`() async throws {
+        let face = try await Face { ($0.windowRevisionsMax, $0.checkpointMilliseconds) = (4, 40) }
+        for i in 0..<20 { try await face.put("k/\(i)", "v") }
+        let export = try #require(await face.replica.export())
+        try await face.replica.compact(to: export.snapshot.view.revision)
+        try await face.put("later", "v")
+        let last = face.replica.view().revision
+        try await eventually { try export.history(after: .zero, through: last).last?.revision == last }
+        let folder = Shell.temporaryDirectory()
+        defer { Shell.remove(folder) }
+        let descriptor = open("\(folder)/snap", O_RDWR | O_CREAT | O_TRUNC, 0o600)
+        try SnapshotWriter(export).writeWithDigest(to: descriptor)
+        close(descriptor)
+        #expect(try SnapshotContents(path: "\(folder)/snap", target: .revision(Revision(3))).records.count == 2)
+        try await face.end()
+    }
+
     @Test func `a new cluster has the keys of the chosen revision and makes every watcher list again`() async throws {
         let old = try await Face()
         for i in 0..<20 { try await old.put("k/\(i)", "v\(i)") }

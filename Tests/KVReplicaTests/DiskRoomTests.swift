@@ -1,5 +1,5 @@
 // The limit at which a disk counts as nearly full.
-import KVReplica
+import KVDisk
 import Testing
 
 private let mega = 1 << 20
@@ -20,13 +20,15 @@ func `the limit is a twentieth of the file system, at most 256 MiB`(total: Int, 
     #expect(told == [99, 125, 99])
 }
 
-@Test func `reusable space in the database counts, up to half of the limit`() {
+@Test func `free pages of the database count as free, and changes that it lacks as used`() {
     var room = DiskSpaceMonitor(100)
     var changes: [Int] = []
-    for (free, reusable) in [(60, 45), (49, 1000), (74, 1000), (75, 50)] {
-        if room.update(DiskSpace(freeBytes: free, totalBytes: 1000), reusableBytes: reusable) { changes.append(free) }
+    for (free, reusable, unwritten) in [(60, 45, 0), (0, 1000, 0), (500, 0, 401), (74, 50, 0), (75, 50, 0)] {
+        let space = DiskSpace(freeBytes: free, totalBytes: 1000)
+        if room.update(space, reusableBytes: reusable, unwrittenBytes: unwritten) { changes.append(free) }
+        #expect(room.isTight)
     }
-    #expect(changes == [49, 75])
+    #expect(changes == [500, 75])
 }
 
 @Test func `a negative setting means no limit, and extreme sizes do not overflow`() {

@@ -105,8 +105,9 @@ private final class MuteMember: Sendable {
             return all
         }
         try await eventually("three fillers arrive") { frames().count { $0.count >= 9000 } >= 3 }
-        let (keepAlive, filler) = (try PeerMessage(decoding: frames()[1]), try PeerMessage(decoding: frames()[2]))
+        let (keepAlive, filler) = (try PeerMessage(decoding: frames()[1]), try PeerMessage(decoding: frames()[3]))
         #expect(keepAlive == .proposeRefused([]))
+        #expect(try PeerMessage(decoding: frames()[2]) == .proposeRefused([.max - 1]), "the request for receipts")
         #expect(filler == .proposeRefused(Array(repeating: .max, count: 901)))
         await cluster.end()
         mute.end()

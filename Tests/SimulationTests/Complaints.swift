@@ -45,6 +45,8 @@ func complaints(of bug: PlantedBug) -> [String] {
             "lacks committed", "is not durable on a quorum", "was changed", "has two leaders", "voted twice",
             "logs differ", "is refused, and lost no data"
         ]
+    case .repeatsChunks: ["the wire carries"]
+    case .sendsWholeMessages: ["has caused an election", "write has failed", "the wire carries"]
     case .dropsTransfers: ["no member takes over"]
     case .noFencing: ["had an effect outside of its term"]
     case .expiresByLocalClock: ["ended at log time", "too early"]
@@ -54,6 +56,8 @@ func complaints(of bug: PlantedBug) -> [String] {
     case .comparesOnlyTerms: ["has a blend", "is on no disk"]
     case .stopsAtDispute: ["no quorum serves"]
     case .forgetsLineage: ["is on no disk"]
+    case .compactsOnlyByAge: ["the files of host"]
+    case .freesInOneStep: ["writes do not resume after the deletions"]
     case .ignoresLateness: ["though no member failed"]
     case .sendsWitnessAll, .sendsWitnessUnsaved: ["which no member with data has on disk"]
     }

@@ -13,7 +13,7 @@ private func word(_ name: String) -> String? { getenv(name).map { String(cString
 private func share(_ weather: Weather) -> Int {
     switch weather {
     case .mixed: Simulation.seedsDefault
-    case .storm, .fog, .busy, .crawl: 50
+    case .storm, .fog, .busy, .crawl, .full: 50
     case .siege: 100
     case .rot: 150
     }
@@ -120,7 +120,9 @@ private func bound(_ bug: PlantedBug) -> (seeds: Int, weather: Weather) {
     case .truncatesBelowMark: (60, .rot)
     case .forgetsPromises, .countsEchoes, .transfersUnderLease, .stopsClockInPause, .driftsBeyondBound: (120, .siege)
     case .countsWitnessAlways, .sendsWitnessAll, .sendsWitnessUnsaved: (20, .rot)
+    case .repeatsChunks, .sendsWholeMessages: (20, .mixed)
     case .ignoresLateness: (10, .busy)
+    case .compactsOnlyByAge, .freesInOneStep: (10, .full)
     case .comparesOnlyTerms, .stopsAtDispute, .forgetsLineage: (100, .mixed)
     }
 }

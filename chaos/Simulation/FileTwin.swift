@@ -15,6 +15,9 @@ package final class FileTwin {
         fileprivate var synced: [UInt8] = []
         fileprivate var changes: [Change] = []
         fileprivate var isEverSynced = false
+        /// The space that was allocated in advance, from the beginning of the file.
+        fileprivate var reservedBytes: Int = 0
+        fileprivate var allocatedBytes: Int { max(bytes.count, reservedBytes) }
         /// The disk cannot read this range until it is written again.
         fileprivate(set) var unreadable: Range<Int>?
     }
@@ -53,6 +56,8 @@ package final class FileTwin {
     /// The next write, or sync, fails.
     package var trouble: Trouble?
     package var isFull = false
+    /// The disk, if its size is finite.
+    var volume: Volume?
     /// A planted bug: syncs do nothing.
     var ignoresSyncs = false
     /// A planted bug: a failed sync is repeated, and its success is believed.
@@ -97,7 +102,7 @@ extension FileTwin {
             tear(bytes, at: offset, file)
             return .failed
         }
-        if isFull, offset + bytes.count > file.bytes.count {
+        if offset + bytes.count > file.bytes.count, isFull || !hasRoom(for: file, upTo: offset + bytes.count) {
             counts.refusals += 1
             let room = max(0, file.bytes.count - offset)
             put(UnsafeRawBufferPointer(rebasing: bytes.prefix(below(room + 1))), at: offset, file)
@@ -112,6 +117,19 @@ extension FileTwin {
         guard count < file.bytes.count else { return .done }
         file.bytes.removeLast(file.bytes.count - count)
         file.changes.append(.cut(to: count))
+        file.reservedBytes = 0
+        return .done
+    }
+
+    var allocatedBytes: Int { files.values.reduce(0) { $0 + $1.allocatedBytes } }
+
+    private func hasRoom(for file: File, upTo end: Int) -> Bool {
+        end <= file.allocatedBytes || end - file.allocatedBytes <= volume?.freeBytes ?? .max
+    }
+
+    func allocate(_ file: File, upTo end: Int) -> Outcome {
+        guard hasRoom(for: file, upTo: end) else { return .full }
+        file.reservedBytes = max(file.reservedBytes, end)
         return .done
     }
 

@@ -40,10 +40,13 @@ package final class LogTwin: LogMedium {
         var before: [UInt8]
         var end: Int { offset + before.count }
     }
-    /// Small, so that segments are often made and removed.
-    static let segmentBytes = 3000
     static let sparesMax = 4
 
+    /// Small, so that segments are often made and removed.
+    var segmentBytes: Int = 3000
+    var sparesMin: Int = 1
+    /// The disk, if its size is finite.
+    var volume: Volume?
     private var segments: [Segment] = []
     private var spares: [[UInt8]] = []
     /// Removed segments that may come back: names are synced when a segment is made.
@@ -94,10 +97,10 @@ extension LogTwin {
     }
 
     package func make(_ number: UInt64, bytes: Int) throws(DiskError) -> any LogMediumSegment {
-        if bytes <= LogTwin.segmentBytes, spares.isEmpty { try prepareSpare() }
-        if bytes > LogTwin.segmentBytes, isFull { throw .full("twin") }
-        let old = bytes > LogTwin.segmentBytes ? [] : spares.popLast() ?? []
-        let segment = Segment(number, max(bytes, LogTwin.segmentBytes), old, self)
+        if bytes <= segmentBytes, spares.isEmpty { try prepareSpare() }
+        if bytes > segmentBytes, !hasRoom(for: bytes) { throw .full("twin") }
+        let old = bytes > segmentBytes ? [] : spares.popLast() ?? []
+        let segment = Segment(number, max(bytes, segmentBytes), old, self)
         segments.removeAll { $0.number == number }
         segments.append(segment)
         doubtful.removeAll { $0.segment == number }
@@ -109,7 +112,7 @@ extension LogTwin {
     package func retire(_ segment: any LogMediumSegment) throws(DiskError) {
         guard let place = segments.firstIndex(where: { $0.number == segment.number }) else { return }
         let segment = segments.remove(at: place)
-        if spares.count < LogTwin.sparesMax, segment.capacity == LogTwin.segmentBytes { spares.append(segment.bytes) }
+        if spares.count < LogTwin.sparesMax, segment.capacity == segmentBytes { spares.append(segment.bytes) }
         retired.append(segment)
     }
 
@@ -138,10 +141,12 @@ extension LogTwin {
         isMarkUnreadable = false
     }
 
-    package var hasSpare: Bool { !spares.isEmpty }
+    package var hasSpare: Bool { spares.count >= sparesMin }
+    var allocatedBytes: Int { segments.reduce(spares.count * segmentBytes) { $0 + $1.capacity } }
+    private func hasRoom(for bytes: Int) -> Bool { !isFull && bytes <= volume?.freeBytes ?? .max }
 
     package func prepareSpare() throws(DiskError) {
-        guard !isFull else { throw .full("twin") }
+        guard hasRoom(for: segmentBytes) else { throw .full("twin") }
         spares.append([])
     }
 

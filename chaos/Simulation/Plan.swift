@@ -20,6 +20,8 @@ package enum Weather: String, CaseIterable, Sendable {
     case busy
     /// Syncs of up to 3 s, hung disks, long links and wrong clocks.
     case crawl
+    /// Large values on finite disks; see `FullDisks`.
+    case full
 }
 
 /// How hostile a seed's world is.

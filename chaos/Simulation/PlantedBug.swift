@@ -75,6 +75,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case commitsByNewHalf
     /// After a compaction a watch is forgotten, and its watcher is not told.
     case forgetsWatch
+    /// A snapshot's chunk is sent again after half a second without an answer. (This was a real bug.)
+    case repeatsChunks
+    /// Heartbeats wait behind large messages. (This was a real bug.)
+    case sendsWholeMessages
     /// A fence is not passed on.
     case noFencing
     /// A lease ends by the wall clock of the replica that checks it.
@@ -109,6 +113,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case stopsAtDispute
     /// A start forgets the leaderships of the compacted log.
     case forgetsLineage
+    /// History is limited only by its age. (This was a real bug.)
+    case compactsOnlyByAge
+    /// Space is freed in one transaction, and without a reserve. (This was a real bug.)
+    case freesInOneStep
+
+    /// Whether only a `SlowLink` can show it.
+    var needsSlowLink: Bool { [.repeatsChunks, .sendsWholeMessages].contains(self) }
 
     /// Whether only a `Rollback` can show it.
     var needsRollback: Bool { [.comparesOnlyTerms, .stopsAtDispute, .forgetsLineage].contains(self) }

@@ -10,6 +10,7 @@ package struct Report: Sendable, CustomStringConvertible {
         case resyncs, leases, leasesEnded, leasesKept, leasesRevoked, clockJumps
         case watchesResumed, watchedEvents, bookmarks, shortWindows, watchesFromDisk, watchesBehindDisk, watchesTooLate
         case snapshotTransfers, snapshotPieces, snapshotsCutOff, snapshotsInstalled, compactions
+        case slowSnapshots, slowLogs, resumedTransfers
         case messagesDelivered, messagesLost, messagesDuplicated, messagesLate, messagesClogged
         case crashes, powerCuts, lostSaves, bitRot, misdirectedWrites, lostEnds, unreadableLogs, unreadableMarks,
             unreadableStates, segmentsReplaced, statesSetAside, damagedStarts, logsSetAside,
@@ -17,6 +18,7 @@ package struct Report: Sendable, CustomStringConvertible {
             statesReadLate, leadersWithoutState, oldCopies, noticedCopies, firstStarts, emptiedDisks, refusedStarts,
             replacedMembers, emptiedWitnesses, unmountedDisks, unmountedMajorities, unmountedJoiners
         case quorumsRolledBack, minoritiesRolledBack, termsUsedTwice, forkedMembers, leadersWithoutQuorum
+        case finiteDisks, crashesOnFiniteDisks
         case lowDisks, growthRefused, damagedTogether, damagedLeaders, witnessesAdded, membersChanged
         case diskStalls, slowDisks, slowClusters, fullDisks, fullDiskWrites, failedWrites, failedSyncs
         case partitions, bridges, rings, oneWayPartitions, isolations, flaps, clogs, ambushes, betrayals, pauses

@@ -18,9 +18,19 @@ package enum Simulation {
         seed: UInt64, steps: Int = stepsDefault, planted: PlantedBug? = nil, weather: Weather = .mixed,
         trace: Bool = false
     ) -> Report {
+        if planted?.needsSlowLink == true {
+            var report = Report(seed: seed)
+            SlowLink.run(planted: planted, report: &report)
+            return report
+        }
         if planted?.needsRollback == true {
             var report = Report(seed: seed)
             Rollback.run(planted: planted, report: &report)
+            return report
+        }
+        if weather == .full {
+            var report = Report(seed: seed)
+            FullDisks.run(planted: planted, weather: weather, report: &report)
             return report
         }
         var world = World(seed: seed, planted: planted, weather: weather, keepsTrace: trace)
@@ -32,6 +42,12 @@ package enum Simulation {
         world.runLoss()
         var report = world.finish()
         if report.violation == nil, planted == nil, weather == .mixed { Rollback.run(planted: nil, report: &report) }
+        if report.violation == nil, planted == nil, weather == .mixed, steps >= stepsDefault, seed % 8 == 0 {
+            FullDisks.run(planted: nil, weather: weather, report: &report)
+        }
+        if report.violation == nil, planted == nil, weather == .mixed, seed.isMultiple(of: 2) {
+            SlowLink.run(planted: nil, report: &report)
+        }
         return report
     }
 

@@ -10,6 +10,7 @@ package final class StateTwin {
     package let files: FileTwin
     package let members = MembersTwin()
     private let vfs: TwinVFS
+    var sizes: StepSizes = StepSizes()
     package private(set) var store: StateStore?
     /// How often an unreadable file was set aside.
     private(set) var setAsides = 0
@@ -28,7 +29,7 @@ package final class StateTwin {
         end()
         files.begin()
         if isStruck { files.stepsLeft = files.below(stepsSeen) }
-        let store = try StateStore.open(path: StateTwin.path, vfs: vfs.name, members: members) {
+        let store = try StateStore.open(path: StateTwin.path, vfs: vfs.name, members: members, sizes: sizes) {
             () throws(DiskError) in
             guard !files.isEnded else { throw .failed("the process has ended") }
             for name in [StateTwin.path, StateTwin.path + "-wal"] { files.empty(name) }
@@ -41,7 +42,7 @@ package final class StateTwin {
     func openAnew() throws(DiskError) -> StateStore {
         setAsides += 1
         for name in [StateTwin.path, StateTwin.path + "-wal"] { files.setAside(name) }
-        let store = try StateStore(path: StateTwin.path, vfs: vfs.name, members: members)
+        let store = try StateStore(path: StateTwin.path, vfs: vfs.name, members: members, sizes: sizes)
         self.store = store
         return store
     }

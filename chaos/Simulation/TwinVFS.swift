@@ -5,6 +5,7 @@
 
 import CSQLite
 import Glibc
+import KVDisk
 import Synchronization
 
 /// One registered file system.
@@ -170,6 +171,9 @@ nonisolated(unsafe) private let twinMethods: UnsafePointer<sqlite3_io_methods> =
         return SQLITE_OK
     }
     methods.pointee.xFileControl = { file, question, answer in
+        if question == FileControl.allocate, let opened = handle(file), let answer {
+            return code(opened.files.allocate(opened.file, upTo: Int(answer.load(as: Int64.self))), .write)
+        }
         guard question == SQLITE_FCNTL_HAS_MOVED, let opened = handle(file), let answer else { return SQLITE_NOTFOUND }
         answer.assumingMemoryBound(to: Int32.self).pointee = opened.files.isMoved(opened.name, opened.file) ? 1 : 0
         return SQLITE_OK

@@ -22,7 +22,7 @@ extension World {
                 doomed = position
                 return report.count(.messagesLost)
             }
-            report.count(chunk.sequence == 0 ? .snapshotTransfers : .snapshotPieces)
+            if !chunk.isQuestion { report.count(chunk.sequence == 0 ? .snapshotTransfers : .snapshotPieces) }
         }
         if isDropped(envelope) { return }
         // Changes of members wait until the member that lost its data is removed.

@@ -17,6 +17,12 @@ static inline int tern_sqlite_no_checkpoint_on_close(sqlite3 *database) {
 
 // Linux, hidden without _GNU_SOURCE.
 extern int sync_file_range(int descriptor, __off64_t offset, __off64_t count, unsigned int flags);
+extern int fallocate(int descriptor, int mode, __off_t offset, __off_t count);
+
+// Allocates disk space for a range, and leaves the file's length as it is.
+static inline int tern_file_allocate(int descriptor, __off_t offset, __off_t count) {
+    return fallocate(descriptor, 1 /* FALLOC_FL_KEEP_SIZE */, offset, count);
+}
 
 // Waits for the writes to disk that an earlier call has started, and starts those of the rest. This makes no data
 // durable.

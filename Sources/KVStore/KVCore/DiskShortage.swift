@@ -60,10 +60,10 @@ extension ReplicaCore {
 
     /// True while proposals that make the state grow are refused here: the state is at its limit, or too many disks are
     /// nearly full.
-    package var refusesGrowth: Bool {
-        state.stateBytes > limits.stateBytesMax || now < diskShortage.refusesUntil
-            || (raft.isLeader && lacksQuorumWithSpace)
-    }
+    package var refusesGrowth: Bool { state.stateBytes > limits.stateBytesMax || lacksDiskSpace }
+
+    /// Whether too many disks are nearly full.
+    var lacksDiskSpace: Bool { now < diskShortage.refusesUntil || (raft.isLeader && lacksQuorumWithSpace) }
 
     /// Changes the state's limit. A state that is larger stays whole.
     package mutating func limitState(toBytes bytesMax: Int) {

@@ -64,6 +64,8 @@ package struct EventWindow: Sendable {
     package static let bytesMaxDefault = 16 << 20
     /// The number of revisions in a full block.
     static let blockMax = 128
+    /// A dropped revision up to this size stays in memory until its block goes, because freeing it may copy the block.
+    private static let lingeringBytesMax: Int = 16 << 10
     private var revisionsMax = EventWindow.revisionsMaxDefault
     private var bytesMax = EventWindow.bytesMaxDefault
     /// The window contains all changes after this revision.
@@ -132,7 +134,9 @@ package struct EventWindow: Sendable {
     /// Drops the oldest revision. If that uses up the first block, the block is removed and returned.
     @discardableResult
     private mutating func dropFirst() -> [RevisionEvents]? {
-        bytes -= blocks[0][head].bytes
+        let itemBytes: Int = blocks[0][head].bytes
+        bytes -= itemBytes
+        if itemBytes > Self.lingeringBytesMax { blocks[0][head].events = [] }
         floor = floor.next
         count -= 1
         head += 1

@@ -16,16 +16,14 @@ struct LogHold: Sendable {
 extension ReplicaCore {
     /// How long a hold lasts while the follower acknowledges nothing new, as it does while it installs the snapshot.
     static var holdMillisecondsMax: Int64 { 30_000 }
-    /// The number of tail entries that are kept when the log is too large.
-    private static var shortTailEntries: UInt64 { 64 }
 
     /// Reports that the state database is synced up to this index. The log is then compacted, except for a tail for
     /// lagging followers.
     package mutating func stateDurable(at index: LogIndex) {
         raft.snapshotSaved(at: index)
-        let isLarge = raft.logBytes > limits.logBytesMax
-        let tailLength = isLarge ? min(limits.logTailEntries, Self.shortTailEntries) : limits.logTailEntries
-        let tail = applyLogHolds(LogIndex(index.rawValue > tailLength ? index.rawValue - tailLength : 0))
+        let isLarge = raft.logBytes > limits.largeLogBytes || diskRoom.isTight
+        let longTail = LogIndex(index.rawValue - min(index.rawValue, limits.logTailEntries))
+        let tail = applyLogHolds(isLarge ? shortTail(endingAt: index) : longTail)
         // Compact in batches: a log that is not large waits until a whole tail length can be dropped.
         guard isLarge || tail.distance(after: raft.compactIndex) >= limits.logTailEntries else { return }
         let before = raft.compactIndex, lineage = raft.compactedLineage
@@ -37,7 +35,7 @@ extension ReplicaCore {
     /// Returns `tail`, lowered to the oldest index that a hold protects. Also updates the holds and drops expired ones.
     private mutating func applyLogHolds(_ tail: LogIndex) -> LogIndex {
         guard !logHolds.isEmpty else { return tail }
-        guard raft.logBytes <= limits.logBytesHeldMax else {
+        guard raft.logBytes <= heldLogBytes else {
             logHolds = []
             return tail
         }

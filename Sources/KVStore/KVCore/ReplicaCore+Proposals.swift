@@ -206,7 +206,7 @@ extension ReplicaCore {
         // the caller keep the proposal for a later attempt.
         guard !isLoadingState else { return .transferring }
         // The state database is far behind, and the log cannot be compacted until it has caught up.
-        guard raft.logBytes <= limits.logBytesHardMax else { return .overloaded }
+        guard raft.logBytes <= limits.fullLogBytes else { return .overloaded }
         // Raft may have made this replica leader since the last output. The call does nothing if the term is known.
         updateLogTimeSource()
         let entry = EntryFormat.entry(
@@ -380,7 +380,9 @@ extension ReplicaCore {
         var next = now + min(requestTimeout, limits.resendMilliseconds)
         for (serial, proposal) in proposals.pending {
             var due = proposal.since + requestTimeout
-            if case .forwarded(_, _, let at) = proposal.stage { due = min(due, at + limits.resendMilliseconds) }
+            if case .forwarded(_, _, let at) = proposal.stage {
+                due = min(due, leaderLink.quietSince(forwardedAt: at) + limits.resendMilliseconds)
+            }
             if due <= now { overdue.append(serial) } else { next = min(next, due) }
         }
         proposals.nextExpiry = next

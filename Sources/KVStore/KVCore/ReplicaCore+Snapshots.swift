@@ -1,27 +1,21 @@
-// Transfers snapshots between replicas in chunks. The receiver requests each chunk, and requests a lost one again. The
+// Transfers snapshots between replicas in chunks. The receiver answers each chunk with the one it expects next. The
 // sender reads from an immutable state. The receiver informs Raft once it has all chunks, and switches to the new state
 // once that is on disk. Until then it is kept in `stagedState`. A witness is a member that votes but stores no data.
 import Raft
-
-/// An outgoing transfer. `chunk` is the last one sent, and is resent until the receiver asks for the next.
-struct SnapshotSender: Sendable {
-    let peer: PeerID
-    let transfer: UInt64
-    var source: SnapshotSource
-    let metadata: SnapshotMetadata
-    let isRepair: Bool
-    var chunk: SnapshotChunk
-    var sentAt: Int64
-    var lastHeardAt: Int64
-}
 
 /// The incoming transfer. `next` is the sequence number of the expected chunk.
 struct SnapshotReceiver: Sendable {
     let peer: PeerID
     let transfer: UInt64
+    let term: Term
     var next: UInt64 = 0
     var sink: SnapshotSink
-    var lastHeardAt: Int64
+    var answeredAt: Int64 = 0
+    var lastHeardAt: Int64 = 0
+    /// The time since which the sender is heard as the leader, but says nothing about this transfer.
+    var neglectedSince: Int64 = 0
+
+    mutating func hear(at now: Int64) { (lastHeardAt, neglectedSince) = (now, now) }
 }
 
 extension StateMachine {
@@ -37,8 +31,13 @@ extension StateMachine {
 }
 
 extension ReplicaCore {
-    static var snapshotResendMilliseconds: Int64 { 500 }
-    static var snapshotGiveUpMilliseconds: Int64 { 5000 }
+    /// Both sides keep a transfer for so long without contact, so that it can resume after a cut.
+    static var snapshotGiveUpMilliseconds: Int64 { 300_000 }
+    /// A sender asks twice a second, so one that leads and is silent for so long has ended the transfer.
+    private static var snapshotNeglectMilliseconds: Int64 { 10_000 }
+    /// Senders of earlier releases repeat a chunk by a timer, and again for each answer to a copy. They give up after
+    /// 5 s without an answer.
+    private static var duplicateAnswerMilliseconds: Int64 { 3000 }
 
     /// Starts sending a snapshot. With `isRepair`, the receiver has the log but no state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
@@ -52,41 +51,29 @@ extension ReplicaCore {
         lastTransferID &+= 1
         let metadata = SnapshotMetadata(
             index: state.appliedIndex, term: state.appliedTerm, configuration: configuration)
+        let source = SnapshotSource(
+            peer == raft.configuration.witness ? state.withoutKeys : state, pieceBytes: limits.snapshotChunkBytes)
         var sender = SnapshotSender(
-            peer: peer, transfer: lastTransferID,
-            source: SnapshotSource(
-                peer == raft.configuration.witness ? state.withoutKeys : state, pieceBytes: limits.snapshotChunkBytes),
-            metadata: metadata,
-            isRepair: isRepair,
-            chunk: SnapshotChunk(transfer: lastTransferID, sequence: 0, data: []), sentAt: now, lastHeardAt: now)
-        loadChunk(&sender, 0)
+            source, metadata, Message(from: id, to: peer, term: raft.term, .installSnapshot(metadata)),
+            transfer: lastTransferID, isRepair: isRepair, now: now)
+        send(sender.takeChunks(now: now), to: peer)
         snapshotSenders.append(sender)
         // Keep the log after the snapshot from being compacted, because the follower needs those entries next.
         if !isRepair { hold(for: peer, after: metadata.index) }
-        output.messages.append(Envelope(to: peer, .snapshotChunk(sender.chunk)))
     }
 
-    private func loadChunk(_ sender: inout SnapshotSender, _ sequence: UInt64) {
-        sender.chunk = SnapshotChunk(transfer: sender.transfer, sequence: sequence, data: sender.source.next())
-        sender.chunk.isRepair = sender.isRepair
-        guard sender.source.isDone else { return }
-        sender.chunk.message = Message(from: id, to: sender.peer, term: raft.term, .installSnapshot(sender.metadata))
+    private mutating func send(_ chunks: [SnapshotChunk], to peer: PeerID) {
+        for chunk in chunks { output.messages.append(Envelope(to: peer, .snapshotChunk(chunk))) }
     }
 
-    /// Handles the receiver's answer: `next` is the chunk that it wants, or nil if it gave up.
+    /// Handles the receiver's answer: `next` is the chunk that it wants, or nil if it does not know the transfer.
     mutating func handleSnapshotAnswer(_ transfer: UInt64, _ next: UInt64?, by peer: PeerID) {
-        guard let i = snapshotSenders.firstIndex(where: { $0.transfer == transfer && $0.peer == peer }) else { return }
+        guard let i = snapshotSenders.firstIndex(where: { $0.peer == peer }) else { return }
+        if transfer == snapshotSenders[i].echo { return send(snapshotSenders[i].resume(now: now), to: peer) }
+        guard transfer == snapshotSenders[i].transfer else { return }
         guard let next else { return finishSending(i, succeeded: false) }
-        snapshotSenders[i].lastHeardAt = now
-        if next == snapshotSenders[i].chunk.sequence &+ 1 {
-            // Only the last chunk has a message.
-            if snapshotSenders[i].chunk.message != nil { return finishSending(i, succeeded: true) }
-            loadChunk(&snapshotSenders[i], next)
-        } else if next != snapshotSenders[i].chunk.sequence {
-            return
-        }
-        snapshotSenders[i].sentAt = now
-        output.messages.append(Envelope(to: peer, .snapshotChunk(snapshotSenders[i].chunk)))
+        send(snapshotSenders[i].advance(to: next, now: now), to: peer)
+        if snapshotSenders[i].isDone { finishSending(i, succeeded: true) }
     }
 
     private mutating func finishSending(_ i: Int, succeeded: Bool) {
@@ -116,49 +103,49 @@ extension ReplicaCore {
         for peer in snapshotSenders.filter({ now - $0.lastHeardAt >= Self.snapshotGiveUpMilliseconds }).map(\.peer) {
             if let i = snapshotSenders.firstIndex(where: { $0.peer == peer }) { finishSending(i, succeeded: false) }
         }
-        for i in snapshotSenders.indices where now - snapshotSenders[i].sentAt >= Self.snapshotResendMilliseconds {
-            snapshotSenders[i].sentAt = now
-            output.messages.append(Envelope(to: snapshotSenders[i].peer, .snapshotChunk(snapshotSenders[i].chunk)))
-        }
-        if let snapshotReceiver, now - snapshotReceiver.lastHeardAt >= 2 * Self.snapshotGiveUpMilliseconds {
-            self.snapshotReceiver = nil
-        }
+        for i in snapshotSenders.indices { send(snapshotSenders[i].askIfQuiet(now: now), to: snapshotSenders[i].peer) }
+        if raft.leader == nil { snapshotReceiver?.neglectedSince = now }
+        if let receiver = snapshotReceiver, hasEnded(receiver) { snapshotReceiver = nil }
+    }
+
+    private func hasEnded(_ receiver: SnapshotReceiver) -> Bool {
+        raft.term != receiver.term || (raft.leader ?? receiver.peer) != receiver.peer
+            || now - receiver.neglectedSince >= Self.snapshotNeglectMilliseconds
+            || now - receiver.lastHeardAt >= Self.snapshotGiveUpMilliseconds
     }
 }
 
 extension ReplicaCore {
     mutating func receive(_ chunk: SnapshotChunk, from peer: PeerID) {
-        // Ignore the chunk while this replica's own state is being loaded or installed. The sender repeats it.
+        if let done = receivedTransfer, done.transfer == chunk.transfer {
+            return output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: done.transfer, next: done.next)))
+        }
+        // Ignore the chunk while this replica's own state is being loaded or installed. The sender keeps asking.
         guard installSaveID == nil, stagedState == nil, !isLoadingState else { return }
         guard raft.leader == nil || raft.leader == peer else { return decline(chunk, peer) }
         if chunk.sequence == 0, snapshotReceiver?.transfer != chunk.transfer {
             snapshotReceiver = SnapshotReceiver(
-                peer: peer, transfer: chunk.transfer, sink: SnapshotSink(bytesMax: limits.snapshotBytesMax),
-                lastHeardAt: now)
+                peer: peer, transfer: chunk.transfer, term: raft.term,
+                sink: SnapshotSink(bytesMax: limits.snapshotBytesMax))
         }
-        guard var current = snapshotReceiver, current.transfer == chunk.transfer, current.peer == peer else {
-            return decline(chunk, peer)
+        guard snapshotReceiver?.transfer == chunk.transfer, snapshotReceiver?.peer == peer,
+            var current = snapshotReceiver.take()
+        else { return decline(chunk, peer) }
+        current.hear(at: now)
+        let isExpected: Bool = chunk.sequence == current.next
+        if isExpected {
+            do throws(DecodeError) { try current.sink.add(chunk.data, known: state.tree) } catch {
+                return decline(chunk, peer)
+            }
+            current.next += 1
         }
-        guard chunk.sequence == current.next else { return requestNextChunk(current) }
-        do throws(DecodeError) { try current.sink.add(chunk.data, known: state.tree) } catch {
-            return abortReceiving(chunk, peer)
+        if isExpected || chunk.sequence > current.next || now - current.answeredAt >= Self.duplicateAnswerMilliseconds {
+            current.answeredAt = now
+            output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: current.transfer, next: current.next)))
         }
-        current.next += 1
-        current.lastHeardAt = now
-        snapshotReceiver = current
-        requestNextChunk(current)
-        if let message = chunk.message { finishReceiving(current, message, isRepair: chunk.isRepair) }
-    }
-
-    /// Requests the next chunk from the sender.
-    private mutating func requestNextChunk(_ receiver: SnapshotReceiver) {
-        output.messages.append(
-            Envelope(to: receiver.peer, .snapshotAnswer(transfer: receiver.transfer, next: receiver.next)))
-    }
-
-    private mutating func abortReceiving(_ chunk: SnapshotChunk, _ peer: PeerID) {
-        snapshotReceiver = nil
-        decline(chunk, peer)
+        guard isExpected, let message = chunk.message else { return snapshotReceiver = current }
+        receivedTransfer = (current.transfer, current.next)
+        finishReceiving(current, message, isRepair: chunk.isRepair)
     }
 
     /// Tells the sender to abort its transfer. A transfer from another sender is not affected.
@@ -169,7 +156,6 @@ extension ReplicaCore {
     /// Passes a completely received snapshot to Raft, which may still find that it is not needed. It is dropped if it
     /// comes from a non-member (`isStranger`) other than the leader, or does not end at the announced entry.
     private mutating func finishReceiving(_ receiver: SnapshotReceiver, _ message: Message, isRepair: Bool) {
-        self.snapshotReceiver = nil
         guard case .installSnapshot(let metadata) = message.body, message.from == receiver.peer,
             !raft.isStranger(receiver.peer) || raft.leader == receiver.peer, let state = receiver.sink.finish(),
             state.counters.applied == metadata.id

@@ -97,6 +97,9 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
+    /// Whether history is compacted earlier than `compaction` says when it outgrows `budget` or the disk.
+    package var compactsEarly: Bool = false
+    package var stepBytes: Int = SpaceBudget.stepBytesDefault
     /// The idle time after which a session ends. A session deduplicates the resent proposals of one process.
     package var sessionIdleMilliseconds: Int64 = 3_600_000
     /// The idle time after which a session ends while the session table is full. Must exceed
@@ -104,7 +107,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var sessionIdleWhenFullMilliseconds: Int64 = 60_000
     /// The number of log entries that are kept before the durable state's index, for followers that lag.
     package var logTailEntries: UInt64 = 4096
-    /// A snapshot is sent in chunks of about this size, one at a time.
+    /// A snapshot is sent in chunks of about this size.
     package var snapshotChunkBytes = 256 << 10
     /// Above this log size, only a short tail is kept.
     package var logBytesMax = 64 << 20
@@ -174,6 +177,9 @@ package struct ReplicaCore: Sendable {
     /// The log positions that must not be compacted, because followers need them after a snapshot.
     var logHolds: [LogHold] = []
     var snapshotReceiver: SnapshotReceiver?
+    /// The last snapshot that has arrived completely, for a sender that has missed the last answer.
+    var receivedTransfer: (transfer: UInt64, next: UInt64)?
+    var leaderLink: LeaderLink = LeaderLink()
     /// A received state that was handed to Raft, until its save is done.
     var stagedState: StateMachine?
     /// The ID of the save that installs `stagedState`.
@@ -201,6 +207,7 @@ package struct ReplicaCore: Sendable {
     /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var reportedMembers: (index: LogIndex, members: [Member])?
     var diskShortage = DiskShortage()
+    var diskRoom: DiskRoom = DiskRoom()
     /// The reports on which members have a wrong state.
     var troubleReports = TroubleReports()
     package internal(set) var changes = ChangeCounts()
@@ -379,6 +386,7 @@ package struct ReplicaCore: Sendable {
         requestComparisonIfNeeded()
         reportVersion()
         reportDiskSpace()
+        compactEarly()
         reportTroubles()
     }
 
@@ -417,7 +425,7 @@ package struct ReplicaCore: Sendable {
         guard accepts(message, from: peer) else { return }
         switch message {
         case .raft(let message):
-            guard message.from == peer else { return }
+            guard message.from == peer, !lacksLogSpace(for: message) else { return }
             // This message is valid only inside the last chunk of a snapshot.
             if case .installSnapshot = message.body { return }
             raft.step(message)
@@ -452,9 +460,6 @@ package struct ReplicaCore: Sendable {
 
     /// Reports that a connection was reset and a new one refused, which means that the peer's process is gone.
     package mutating func connectionLost(to peer: PeerID) { raft.connectionLost(to: peer) }
-
-    /// Reports that the transport dropped messages to this peer.
-    package mutating func unreachable(_ peer: PeerID) { raft.peerUnreachable(peer) }
 
     /// Whether entries were applied since the last `takeStateChanges`.
     package var hasUnsavedState: Bool { state.appliedIndex > indexHandedToDatabase }

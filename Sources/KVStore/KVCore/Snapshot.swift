@@ -27,6 +27,9 @@ package struct SnapshotSource: Sendable {
     private var history: ArraySlice<RevisionEvents>
     private var hasWrittenHeader = false
     package private(set) var isDone = false
+    /// The size of the records and changes, and of those that were returned, as they count for limits.
+    package let totalBytes: Int
+    package private(set) var progressBytes: Int = 0
 
     /// `pieceBytes` is the size at which a piece is full.
     package init(_ state: StateMachine, pieceBytes: Int = ReplicaLimits().snapshotChunkBytes) {
@@ -35,7 +38,20 @@ package struct SnapshotSource: Sendable {
         cursor = Key([])
         leases = state.leases.sorted[...]
         sessions = state.sessions.sorted[...]
-        history = state.history.flatMap { $0.parts(bytesMax: pieceBytes) }[...]
+        history = Self.recentHistory(of: state).flatMap { $0.parts(bytesMax: pieceBytes) }[...]
+        totalBytes = history.reduce(state.stateBytes) { $0 + $1.bytes }
+    }
+
+    /// The latest revision, and earlier ones up to a twentieth of the state's size or 64 KiB. History with the values
+    /// that it replaced can be many times larger than the state, and the receiver can do without it.
+    private static func recentHistory(of state: StateMachine) -> ArraySlice<RevisionEvents> {
+        let all: [RevisionEvents] = state.history
+        var room: Int = max(64 << 10, state.stateBytes / 20)
+        let count: Int = all.reversed().prefix { item in
+            room -= item.bytes
+            return room >= 0
+        }.count
+        return all.suffix(max(1, count))
     }
 
     package mutating func next() -> [UInt8] {
@@ -52,6 +68,7 @@ package struct SnapshotSource: Sendable {
         while cursor == nil, writer.bytes.count < pieceBytes, let item = history.popFirst() {
             writer.put(byte: ItemTag.revisionEvents)
             writer.put(item)
+            progressBytes += item.bytes
         }
         isDone = leases.isEmpty && sessions.isEmpty && cursor == nil && history.isEmpty
         return writer.bytes
@@ -72,6 +89,7 @@ package struct SnapshotSource: Sendable {
     private mutating func putRecords(_ writer: inout ByteWriter) {
         guard let start = cursor else { return }
         var next: Key?
+        var bytes: Int = 0
         state.tree.forEach(KeyRange(lower: start, upper: nil)) { record in
             guard writer.bytes.count < pieceBytes else {
                 next = record.key
@@ -79,9 +97,10 @@ package struct SnapshotSource: Sendable {
             }
             writer.put(byte: ItemTag.record)
             writer.put(record)
+            bytes += record.bytes
             return true
         }
-        cursor = next
+        (cursor, progressBytes) = (next, progressBytes + bytes)
     }
 }
 

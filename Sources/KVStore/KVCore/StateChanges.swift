@@ -124,6 +124,9 @@ extension StateMachine {
             first -= 1
         }
         window = EventWindow(floor: expected)
-        for item in history[first...] { window.append(item) }
+        for item in history[first...] {
+            window.append(item)
+            if item.revision > compactRevision { historySizes.add(item.revision, bytes: item.bytes) }
+        }
     }
 }

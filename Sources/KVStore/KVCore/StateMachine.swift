@@ -33,6 +33,7 @@ package struct StateMachine: Sendable {
     package internal(set) var auth: AuthRecord?
     /// The most recent changes, for watches and for reads at past revisions.
     package internal(set) var window = EventWindow(floor: Revision(1))
+    package internal(set) var historySizes: HistorySizes = HistorySizes()
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
     /// The size of all keys and values, including overhead.
@@ -137,6 +138,7 @@ package struct StateMachine: Sendable {
         let item = RevisionEvents(revision: revision, events: change.events)
         let bytes = item.bytes
         window.append(item, bytes: bytes)
+        historySizes.add(revision, bytes: bytes)
         unsaved.events.append(item)
         unsavedBytes += bytes
     }
@@ -145,6 +147,7 @@ package struct StateMachine: Sendable {
         guard target > compactRevision else { return .refused(.compacted(compactRevision)) }
         guard target <= revision else { return .refused(.future(revision)) }
         compactRevision = target
+        historySizes.compact(to: target)
         // As in etcd, a watch may still start at `target`, so its events stay.
         window.drop(through: Revision(target.rawValue - 1))
         return .done(revision)

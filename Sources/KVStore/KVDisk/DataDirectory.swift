@@ -1,14 +1,25 @@
 // A replica's data directory. It is created with mode 0700 and locked while the process runs, so that two processes
 // never write the same log. This file also defines the names of the files in it.
 import Glibc
+import Synchronization
 
 /// An opened and locked data directory.
 package final class DataDirectory: Sendable {
     package let path: String
-    private let lockDescriptor: Int32
+    private let lockDescriptor: Mutex<Int32>
 
     package init(_ path: String) throws(DiskError) {
         self.path = path
+        lockDescriptor = Mutex(try Self.lock(path))
+    }
+
+    /// Locks the directory that has the path now, after the locked one was lost.
+    package func lockAgain() throws(DiskError) {
+        let descriptor: Int32 = try Self.lock(path)
+        close(lockDescriptor.withLock { exchange(&$0, with: descriptor) })
+    }
+
+    private static func lock(_ path: String) throws(DiskError) -> Int32 {
         try DataDirectory.make(path)
         for folder in [path, path + "/raft.log"] { CopyOnWrite.disable(in: folder) }
         let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
@@ -17,10 +28,10 @@ package final class DataDirectory: Sendable {
             close(descriptor)
             throw .locked("\(path) is in use by another process")
         }
-        lockDescriptor = descriptor
+        return descriptor
     }
 
-    deinit { close(lockDescriptor) }
+    deinit { close(lockDescriptor.withLock { $0 }) }
 
     /// The directory that holds the segment files of the Raft log.
     var logPath: String { path + "/raft.log" }
@@ -70,7 +81,7 @@ package final class DataDirectory: Sendable {
     var mayHaveLostItsDisk: Bool { access(newbornPath, F_OK) == 0 || errno != ENOENT }
 
     /// Creates the marker file of a member that started with an empty disk. Call it before the log has any entry.
-    func createNewbornMarker() throws(DiskError) {
+    package func createNewbornMarker() throws(DiskError) {
         let descriptor = openPatiently(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newbornPath) }
         close(descriptor)

@@ -34,12 +34,15 @@ enum SQLiteIOError {
 
 /// One SQLite connection. It is `@unchecked Sendable` because its owner serializes all use with a lock.
 final class Database: @unchecked Sendable {
-    /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
-    static let walBytesKept = 32 << 20
     /// SQLite's `synchronous` setting. `full` syncs at each commit, `normal` only at checkpoints.
     enum Durability: String { case full = "FULL", normal = "NORMAL" }
-    private let handle: OpaquePointer
-    private let path: String
+    let handle: OpaquePointer
+    let path: String
+    let sizes: StepSizes
+    /// The bytes that commits have put into the write-ahead log (WAL) since the last checkpoint.
+    private(set) var walBytes: Int = 0
+    /// The disk was full, and the reserves have not been whole since.
+    var isShortOfSpace: Bool = false
     private var statements: [String: Statement] = [:]
     /// A write or sync failed. This is fatal for the process, because a repeated sync would report success without
     /// making the data durable.
@@ -51,22 +54,34 @@ final class Database: @unchecked Sendable {
     ]
 
     /// `vfs` names the SQLite file layer to use; nil selects `PacedFiles`, which starts writeback early.
-    init(path: String, durability: Durability, vfs: String? = nil) throws(DiskError) {
+    init(path: String, durability: Durability, vfs: String? = nil, sizes: StepSizes) throws(DiskError) {
         var opened: OpaquePointer?
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
         let code = sqlite3_open_v2(path, &opened, flags, vfs ?? PacedFiles.name)
         guard let opened else { throw .failed("\(path): out of memory") }
         handle = opened
-        self.path = path
+        (self.path, self.sizes) = (path, sizes)
         try check(code)
         guard !isReadOnly else { throw .failed("\(path) is read-only") }
         // If the previous process exited after a failed sync, parts of the WAL may be only in the page cache.
-        try WALRewriter.run(path, vfs: vfs ?? PacedFiles.name)
+        try WALRewriter.run(path, vfs: vfs ?? PacedFiles.name, keptBytes: sizes.walBytesMax)
         try check(tern_sqlite_no_checkpoint_on_close(handle))
+        try execute("PRAGMA locking_mode=EXCLUSIVE")
+        // Only an empty file takes this setting without being rewritten.
+        if try integer("PRAGMA page_count") == 0 { try execute("PRAGMA auto_vacuum=INCREMENTAL") }
         for pragma in [
-            "locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=\(durability.rawValue)", "wal_autocheckpoint=0",
-            "temp_store=MEMORY", "cache_size=-4096", "journal_size_limit=\(Self.walBytesKept)"
+            "journal_mode=WAL", "synchronous=\(durability.rawValue)", "temp_store=MEMORY", "secure_delete=ON",
+            "journal_size_limit=\(sizes.walBytesMax)"
         ] { try execute("PRAGMA \(pragma)") }
+        try useSteps(ofBytes: sizes.stepBytes)
+        // This hook replaces SQLite's own, which would checkpoint automatically.
+        sqlite3_wal_hook(
+            handle,
+            { context, _, _, pages in
+                guard let context else { return SQLITE_OK }
+                Unmanaged<Database>.fromOpaque(context).takeUnretainedValue().walBytes = Int(pages) * Database.pageBytes
+                return SQLITE_OK
+            }, Unmanaged.passUnretained(self).toOpaque())
     }
 
     deinit {
@@ -123,6 +138,7 @@ final class Database: @unchecked Sendable {
         var moved: Int32 = 0
         try check(sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &pages, &moved))
         guard pages == moved else { throw .failed("\(path): checkpoint moved \(moved) of \(pages) pages") }
+        walBytes = 0
         return Int(pages)
     }
 

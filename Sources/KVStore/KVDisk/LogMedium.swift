@@ -28,7 +28,7 @@ package protocol LogMedium: AnyObject {
     func retire(_ segment: any LogMediumSegment) throws(DiskError)
     /// Replaces a segment that is unreadable in parts by one with the same name and these bytes.
     func replace(_ segment: any LogMediumSegment, with bytes: [UInt8]) throws(DiskError) -> any LogMediumSegment
-    /// Whether a preallocated file is ready, so that `make` returns quickly.
+    /// Whether enough preallocated files are ready, so that `make` returns quickly and works on a full disk.
     var hasSpare: Bool { get }
     /// Preallocates a file for a later `make`.
     func prepareSpare() throws(DiskError)

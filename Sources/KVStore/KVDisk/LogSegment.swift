@@ -9,16 +9,17 @@ final class LogSegment: LogMediumSegment, Sendable {
     let number: UInt64
     let path: String
     let capacity: Int
+    let identity: FileIdentity
     private let descriptor: Int32
     private let readCall: ReadCall
 
     fileprivate init(
-        _ number: UInt64, _ path: String, _ capacity: Int, _ descriptor: Int32, _ readCall: @escaping ReadCall
+        _ number: UInt64, _ path: String, _ status: stat, _ descriptor: Int32, _ readCall: @escaping ReadCall
     ) {
         self.readCall = readCall
         self.number = number
         self.path = path
-        self.capacity = capacity
+        (capacity, identity) = (Int(status.st_size), FileIdentity(status))
         self.descriptor = descriptor
     }
 
@@ -51,6 +52,13 @@ final class LogSegment: LogMediumSegment, Sendable {
             ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
     }
 
+    /// Up to `count` bytes; nil if they cannot be read.
+    func peek(_ count: Int, at offset: Int) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: count)
+        let length: Int = pread(descriptor, &bytes, count, off_t(offset))
+        return length < 0 ? nil : Array(bytes.prefix(length))
+    }
+
     func read() throws(DiskError) -> [UInt8] { try readAllowingLoss().bytes }
 
     func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int) {
@@ -60,6 +68,8 @@ final class LogSegment: LogMediumSegment, Sendable {
 
 /// The directory of segment files, and the file `raft.mark` beside it.
 final class LogFolder: LogMedium {
+    /// On a full disk, one spare takes the writes that were under way, and the other the deletions.
+    private static let sparesMin: Int = 2
     static let sparesMax = 4
     private let path: String
     private let mark: LogMarkFile
@@ -129,7 +139,7 @@ final class LogFolder: LogMedium {
         guard descriptor >= 0 else { throw .failed("\(file): errno \(errno)") }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .failed("\(file): errno \(errno)") }
-        return LogSegment(number, file, Int(status.st_size), descriptor, readCall)
+        return LogSegment(number, file, status, descriptor, readCall)
     }
 
     /// Creates a segment with at least this capacity, from a spare file if possible. Its name is durable on return.
@@ -149,7 +159,7 @@ final class LogFolder: LogMedium {
         return try openSegment(number)
     }
 
-    var hasSpare: Bool { !spares.isEmpty }
+    var hasSpare: Bool { spares.count >= Self.sparesMin }
 
     /// Creates a spare file that is filled with zeros.
     func prepareSpare() throws(DiskError) {

@@ -17,10 +17,13 @@ package final class LogStore: @unchecked Sendable {
     }
     /// An upper bound of the size of a `base` or `reset` record.
     private static let controlRecordBytesMax = 64
-    private let medium: any LogMedium
-    private var segments: [any LogMediumSegment] = []
+    /// The end of a segment is left to the compaction that releases an older one, which must fit on a full disk.
+    private static let lastRecordsBytes: Int = 2 * controlRecordBytesMax
+    static let entryOverheadBytesMax: Int = 80
+    private var medium: any LogMedium
+    private(set) var segments: [any LogMediumSegment] = []
     /// The offset in the last segment at which the next record is written.
-    private var writeOffset = 0
+    private(set) var writeOffset = 0
     /// The term, vote and commit index.
     package private(set) var hardState = HardState()
     /// The hard state as the log's records have it. `hardState` may be newer, if `raft.mark` supplied a term or vote.
@@ -39,7 +42,7 @@ package final class LogStore: @unchecked Sendable {
     ///   updated there.
     /// - It is cleared when the loss is repaired: by `raiseMark` once the commit index reaches its index, or by
     ///   `restored` if the state has already applied that index. From then on the mark follows the log again.
-    private var unreachedMark: LogMark?
+    private(set) var unreachedMark: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
@@ -73,9 +76,11 @@ package final class LogStore: @unchecked Sendable {
     /// write failed, or completely (and in memory too) if only the final `raiseMark` failed.
     package func save(_ saves: [Save]) throws(DiskError) {
         if let keptIndex = lastKeptIndex(after: saves) { try lowerMark(to: keptIndex) }
-        // An upper bound of the encoded size: 64 bytes for the batch and for each save, and 80 around each entry.
-        let bytesMax: Int = saves.reduce(64) { $0 + 64 + $1.entries.reduce(0) { $0 + $1.data.count + 80 } }
-        try ensureCapacity(bytesMax)
+        // An upper bound of the encoded size: 64 bytes for the batch and for each save, and the entries.
+        let bytesMax: Int = saves.reduce(64) { sum, save in
+            save.entries.reduce(sum + 64) { $0 + $1.data.count + Self.entryOverheadBytesMax }
+        }
+        try ensureCapacity(bytesMax, leaving: Self.lastRecordsBytes)
         try encodeBatch(saves)
         try writeBatch()
         applyInMemory(saves)
@@ -88,9 +93,20 @@ package final class LogStore: @unchecked Sendable {
     private func raiseMark() throws(DiskError) {
         let isRepaired = unreachedMark.map { hardState.commit >= $0.index } ?? false
         if isRepaired { unreachedMark = nil }
-        try writeMark(
-            index: unreachedMark?.index ?? last.index,
-            checksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0, isSynced: isRepaired)
+        try medium.writeMark(mark.encode(), isSynced: isRepaired)
+    }
+
+    var mark: LogMark {
+        LogMark(
+            term: hardState.term, vote: hardState.vote, index: unreachedMark?.index ?? last.index,
+            entryChecksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0)
+    }
+
+    /// Closes the segments, and continues with the log on another medium.
+    func reopen(_ makeMedium: () throws -> any LogMedium) throws {
+        segments = []
+        medium = try makeMedium()
+        _ = try load()
     }
 
     /// Encodes a batch in a crash-safe order, because only a prefix of it may reach the disk. Term and vote come first,
@@ -174,9 +190,9 @@ package final class LogStore: @unchecked Sendable {
         }
     }
 
-    /// Starts a new segment if the current one has no room for this many bytes.
-    private func ensureCapacity(_ bytes: Int) throws(DiskError) {
-        if let segment = segments.last, writeOffset + bytes <= segment.capacity { return }
+    /// Starts a new segment if the current one has no room for this many bytes and `leftBytes` more.
+    private func ensureCapacity(_ bytes: Int, leaving leftBytes: Int = 0) throws(DiskError) {
+        if let segment = segments.last, writeOffset + bytes + leftBytes <= segment.capacity { return }
         try sealLastSegment()
         let number = (segments.last?.number ?? 0) + 1
         batch.begin(after: 0)
@@ -184,7 +200,7 @@ package final class LogStore: @unchecked Sendable {
             .header(
                 SegmentHeader(number: number, previousChecksum: checksum, hardState: hardState, base: base, last: last))
         )
-        let segment = try medium.make(number, bytes: bytes + batch.count)
+        let segment = try medium.make(number, bytes: bytes + leftBytes + batch.count)
         try segment.write(batch.bytes, at: 0)
         segments.append(segment)
         recordedHardState = hardState
@@ -236,7 +252,9 @@ package final class LogStore: @unchecked Sendable {
     package func compact(to index: LogIndex) throws(DiskError) {
         guard let info = entryInfo(of: index) else { return }
         let id = EntryID(index: index, term: info.term)
-        try ensureCapacity(Self.controlRecordBytesMax)
+        let firstKept: UInt64? = entryInfo(of: index.next)?.segment ?? segments.last?.number
+        let releasesSegment: Bool = segments.first?.number != firstKept
+        try ensureCapacity(Self.controlRecordBytesMax, leaving: releasesSegment ? 0 : Self.lastRecordsBytes)
         batch.begin(after: checksum)
         batch.add(.base(id))
         try writeBatch()

@@ -1,6 +1,7 @@
-// A SQLite file layer (VFS) that wraps the standard Unix one, with two additions. First, it starts writeback of written
+// A SQLite file layer (VFS) that wraps the standard Unix one, with three additions. First, it starts writeback of written
 // data early, in small pieces. Otherwise the next sync would flush tens of megabytes at once and delay the Raft log's
 // syncs. Durability still comes only from SQLite's own syncs. Second, it distinguishes read errors from corrupt pages.
+// Third, it allocates disk space in advance (`FileControl.allocate`).
 // See https://www.sqlite.org/vfs.html: SQLite allocates each open file, which begins with its method table.
 import CSQLite
 import Glibc
@@ -54,7 +55,7 @@ enum PacedFiles {
         return sqlite3_vfs_register(pacedVFS, 0) == SQLITE_OK ? name : nil
     }
 
-    /// The addresses of copies of SQLite's method tables in which read, write and close are replaced. The key is the
+    /// The addresses of copies of SQLite's method tables in which some methods are replaced. The key is the
     /// address of the original table.
     private static let tables = Mutex<[UInt: UInt]>([:])
 
@@ -69,6 +70,8 @@ enum PacedFiles {
             copy.pointee.xRead = readReportingIOErrors
             copy.pointee.xWrite = writePaced
             copy.pointee.xClose = closePaced
+            copy.pointee.xFileControl = controlPaced
+            copy.pointee.xTruncate = truncateIfLonger
             tables[UInt(bitPattern: original)] = UInt(bitPattern: copy)
             return UInt(bitPattern: copy)
         }
@@ -132,6 +135,43 @@ private func writePaced(
         return code
     }
     return SQLiteIOError.write
+}
+
+private func controlPaced(
+    _ file: UnsafeMutablePointer<sqlite3_file>?, _ request: Int32, _ argument: UnsafeMutableRawPointer?
+) -> Int32 {
+    guard let file, let state = pacingState(file) else { return SQLITE_IOERR }
+    guard request == FileControl.allocate, let argument else {
+        return state.pointee.methods.pointee.xFileControl?(file, request, argument) ?? SQLITE_NOTFOUND
+    }
+    return allocate(Int(argument.load(as: Int64.self)), for: state.pointee.descriptor)
+}
+
+private func allocate(_ bytes: Int, for descriptor: Int32) -> Int32 {
+    // A file's blocks include a few for the file system's own records.
+    let marginBytes: Int = 128 << 10
+    var (status, disk): (stat, statvfs) = (stat(), statvfs())
+    guard fstat(descriptor, &status) == 0 else { return SQLITE_NOTFOUND }
+    let allocated: Int = max(Int(status.st_size), Int(status.st_blocks) * 512 - marginBytes)
+    guard allocated < bytes else { return SQLITE_OK }
+    let end: Int = bytes + 2 * marginBytes
+    guard fstatvfs(descriptor, &disk) == 0, disk.f_blocks > 0 else { return SQLITE_NOTFOUND }
+    // An allocation that fails would keep all the space that it got.
+    let freeBlocks = Int(clamping: geteuid() == 0 ? disk.f_bfree : disk.f_bavail)
+    guard (end - allocated) / max(1, Int(disk.f_frsize)) < freeBlocks else { return SQLITE_FULL }
+    let start: Int = max(Int(status.st_size), allocated - marginBytes)
+    while tern_file_allocate(descriptor, off_t(start), off_t(end - start)) != 0 {
+        if errno != EINTR { return errno == ENOSPC || errno == EDQUOT ? SQLITE_FULL : SQLITE_NOTFOUND }
+    }
+    return SQLITE_OK
+}
+
+/// Each checkpoint truncates the database to its length, which would release the space that was allocated beyond it.
+private func truncateIfLonger(_ file: UnsafeMutablePointer<sqlite3_file>?, _ bytes: Int64) -> Int32 {
+    guard let file, let state = pacingState(file) else { return SQLITE_IOERR }
+    var status = stat()
+    if fstat(state.pointee.descriptor, &status) == 0, Int64(status.st_size) == bytes { return SQLITE_OK }
+    return state.pointee.methods.pointee.xTruncate?(file, bytes) ?? SQLITE_IOERR
 }
 
 private func closePaced(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Int32 {

@@ -34,30 +34,48 @@ struct Folding {
         for event in item.events { pending[event.current.key] = .some(event.kind == .put ? event.current : nil) }
     }
 
+    /// Records that the table has the changes of these keys.
+    mutating func remove(_ keys: [Key]) { for key in keys { pending.removeValue(forKey: key) } }
+
     /// Whether the table must be updated now: too many changes are pending, or the history below `revision`, which is
     /// about to be removed, contains changes that the table lacks.
     func isDue(needs revision: Revision) -> Bool {
-        let wouldLoseChanges = revision.rawValue &- 1 > foldedRevision.rawValue
+        let wouldLoseChanges = min(revision.rawValue &- 1, writtenRevision.rawValue) > foldedRevision.rawValue
         return pending.count >= Self.keysMax || writeCount >= Self.writesMax || wouldLoseChanges
     }
 }
 
 extension StateStore {
-    /// Writes the pending changes to the table of records if that is due. They are written in one transaction and in
-    /// key order, because neighbouring keys share a page.
-    /// `revision` is the compaction revision: the history below it is about to be removed.
-    func foldIfDue(needs revision: Revision, _ mutable: inout MutableState) throws(DiskError) {
-        guard mutable.folding.isDue(needs: revision) else { return }
-        let writtenRevision = mutable.folding.writtenRevision
-        let keys = mutable.folding.pending.keys.sorted()
-        let pending = mutable.folding.pending
-        try database.transaction { () throws(DiskError) in
-            for key in keys {
-                // `?? nil` flattens the double optional; nil means that the key was deleted.
-                if let record = pending[key] ?? nil { try write(record) } else { try delete(key) }
+    /// Writes the pending changes to the table of records if that is due.
+    func foldIfDue(_ mutable: inout MutableState) throws(DiskError) {
+        if mutable.folding.isDue(needs: try firstNeededRevision(mutable)) { try fold(&mutable) }
+    }
+
+    /// Deletions go first, because they make room, and the rest in key order, because neighbouring keys share a page.
+    /// It takes several steps, and may end after any of them: a start replays all changes after the stored revision,
+    /// whether or not the table has them.
+    func fold(_ mutable: inout MutableState) throws(DiskError) {
+        let (writtenRevision, pending) = (mutable.folding.writtenRevision, mutable.folding.pending)
+        let sorted: [(key: Key, value: KeyValue?)] = pending.sorted { $0.key < $1.key }
+        var changes = (sorted.filter { $0.value == nil } + sorted.filter { $0.value != nil })[...]
+        let (firstReadable, lastReserve) = (mutable.firstReadable, database.sizes.lastReserveBytes)
+        repeat {
+            var rest = changes
+            try database.step { () throws(DiskError) in
+                rest = changes
+                while let (key, record) = rest.popFirst() {
+                    if let record { try write(record) } else { try delete(key) }
+                    if !rest.isEmpty, database.isStepFull { return record == nil ? 0 : lastReserve }
+                }
+                try writeFoldedRevision(writtenRevision)
+                // A start recognizes a thin row at the compaction revision only while it is not folded.
+                try database.prepare("DELETE FROM history WHERE revision = ?1")
+                    .bind(1, firstReadable.rawValue - 1).run()
+                return 0
             }
-            try writeFoldedRevision(writtenRevision)
-        }
+            if !rest.isEmpty { mutable.folding.remove(changes[..<rest.startIndex].map(\.key)) }
+            changes = rest
+        } while !changes.isEmpty
         mutable.folding = Folding(through: writtenRevision)
     }
 
@@ -77,19 +95,22 @@ extension StateStore {
             .run()
     }
 
-    /// Replays at startup the history that the table of records lacks, which brings `records` up to `revision`.
+    /// Replays at startup the history that the table of records lacks, which brings `records` up to `counters`.
     /// `isFormat1` is true for a database of format 1, whose table is always complete and has no stored revision yet.
     func replay(
-        onto records: inout OrderedTree, through revision: Revision, isFormat1: Bool
-    ) throws(DiskError) -> Folding {
+        onto records: inout OrderedTree, _ counters: StateCounters, isFormat1: Bool
+    ) throws(DiskError) -> (folding: Folding, firstReadable: Revision) {
+        let revision: Revision = counters.revision
+        var firstReadable: Revision = counters.compactRevision
         if isFormat1 { try writeFoldedRevision(revision) }
         let row = try database.prepare("SELECT revision FROM folded WHERE id = 0")
         defer { row.reset() }
         guard try row.step() else { throw .damaged("state.sqlite: the revision of its records is missing") }
         var folding = Folding(through: Revision(row.integer(0)))
         var next = folding.foldedRevision
-        let statement = try database.prepare("SELECT events FROM history WHERE revision > ?1 ORDER BY revision")
-            .bind(1, next.rawValue)
+        let statement = try database.prepare(
+            "SELECT events FROM history WHERE revision > ?1 AND revision <= ?2 ORDER BY revision")
+        try statement.bind(1, next.rawValue).bind(2, revision.rawValue)
         defer { statement.reset() }
         // A large revision continues in further rows, which `assemble` appends to its first row.
         let parts = try HistoryParts(self)
@@ -97,13 +118,14 @@ extension StateStore {
             let item = try parts.assemble(try revisionEvents(statement.bytes(0)))
             guard item.revision.rawValue == next.rawValue &+ 1 else { break }
             next = item.revision
+            if next == counters.compactRevision, item.isThin { firstReadable = next.next }
             apply(item, to: &records)
             folding.add(item)
         }
         guard next == revision else { throw .damaged("state.sqlite: no history from \(next) to \(revision)") }
         // Advances `writtenRevision`; the replayed changes were added above.
         folding.add([], through: revision)
-        return folding
+        return (folding, firstReadable)
     }
 
     private func apply(_ item: RevisionEvents, to records: inout OrderedTree) {

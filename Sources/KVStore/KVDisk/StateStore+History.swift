@@ -33,7 +33,9 @@ extension StateStore {
         _ after: Revision, _ through: Revision,
         _ item: ([UInt8], HistoryParts) throws(DiskError) -> (Item, Revision, bytes: Int)
     ) throws(DiskError) -> [Item] {
-        try recordingHistoryDamage { _ throws(DiskError) in
+        try recordingHistoryDamage { mutable throws(DiskError) in
+            let after: Revision = max(after, Revision(mutable.firstReadable.rawValue - 1))
+            let through: Revision = min(through, mutable.folding.writtenRevision)
             let statement = try database.prepare(
                 "SELECT events FROM history WHERE revision > ?1 AND revision <= ?2 ORDER BY revision LIMIT ?3")
             try statement.bind(1, after.rawValue).bind(2, through.rawValue).bind(3, Self.historyRowsMax)

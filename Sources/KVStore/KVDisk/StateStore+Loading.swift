@@ -119,7 +119,7 @@ extension StateStore {
         }
         guard var records = builder.finish() else { throw .damaged("state.sqlite: keys out of order") }
         // The table `current` lags behind the history, so the newer revisions are applied to its records.
-        let folding = try replay(onto: &records, through: counters.revision, isFormat1: isFormat1)
+        let (folding, firstReadable) = try replay(onto: &records, counters, isFormat1: isFormat1)
         var leases: [Lease] = []
         try forEachRow(
             "SELECT lease FROM leases ORDER BY id", { (r: inout ByteReader) throws(DecodeError) in try r.lease() }
@@ -131,19 +131,28 @@ extension StateStore {
         {
             sessions.append($0)
         }
-        let history = try loadHistory(counters)
-        mutable.withLock { $0 = MutableState(applied: counters.applied.index, folding: folding) }
-        return StateMachine(
+        let history = try loadHistory(firstReadable, counters.revision)
+        mutable.withLock {
+            $0 = MutableState(
+                applied: counters.applied.index, compactRevision: counters.compactRevision,
+                firstReadable: firstReadable, folding: folding)
+        }
+        var state = StateMachine(
             counters: counters, records: records, leases: leases, sessions: sessions, members: members, history: history
         )
+        // Measuring the history would read all of it. This estimate is too large by the overhead of the pages.
+        let use: PageUse = try database.pageUse()
+        state.countStoredHistory(bytes: use.usedBytes - state.stateBytes - state.historySizes.bytes)
+        reusable.store(use.freeBytes, ordering: .relaxed)
+        return state
     }
 
     /// Reads the newest revisions, as many as the in-memory window of recent changes holds. Returns them oldest first.
-    private func loadHistory(_ counters: StateCounters) throws(DiskError) -> [RevisionEvents] {
-        let first = max(
-            counters.compactRevision.rawValue, counters.revision.rawValue &- Int64(EventWindow.revisionsMaxDefault))
-        let newest = try database.prepare("SELECT events FROM history WHERE revision >= ?1 ORDER BY revision DESC")
-            .bind(1, first)
+    private func loadHistory(_ oldest: Revision, _ last: Revision) throws(DiskError) -> [RevisionEvents] {
+        let first = max(oldest.rawValue, last.rawValue &- Int64(EventWindow.revisionsMaxDefault))
+        let newest = try database.prepare(
+            "SELECT events FROM history WHERE revision BETWEEN ?1 AND ?2 ORDER BY revision DESC")
+        try newest.bind(1, first).bind(2, last.rawValue)
         defer { newest.reset() }
         var history: [RevisionEvents] = []
         var bytes = 0

@@ -16,8 +16,18 @@ package final class StateStore: Sendable {
     struct MutableState {
         /// The log index up to which changes have been written, synced or not.
         var applied = LogIndex.zero
+        /// The newest compaction that this store was told of, stored or not.
+        var compactRevision: Revision = .zero
         /// The revision below which all history rows have been deleted.
-        var compacted = Revision.zero
+        var trimmed: Revision = .zero
+        /// Rows below this revision are hidden from readers, because they may be thin.
+        var firstReadable: Revision = .zero
+        /// The changes that wait for disk space.
+        var backlog: StateChanges?
+        /// See `SpaceNeeds.isUrgent`.
+        var isUrgent: Bool = false
+        /// Free pages are being returned to the file system.
+        var isShrinking: Bool = false
         /// The changes that the table of current records still lacks.
         var folding = Folding()
         /// Why the database counts as damaged.
@@ -29,10 +39,6 @@ package final class StateStore: Sendable {
         /// The member list as it is stored in the separate file.
         var savedMembers: MembersCopy?
     }
-    /// The number of compacted history rows that one write may delete, unless its own size allows more.
-    package static let historyRowsPerStep = 4096
-    /// A revision with more bytes takes several rows.
-    static let historyRowBytesMax = 8 << 20
     /// The version of the row format. Format 2 lets the table of records lag behind the history, 3 adds checksums, 4
     /// splits large revisions into several rows, and 5 stores the cluster ID.
     static let format: Int64 = 5
@@ -40,10 +46,12 @@ package final class StateStore: Sendable {
     static let formatWithAuth: Int64 = 6
     /// The formats that this program can read.
     static let formats: ClosedRange<Int64> = 1...6
-    let database: Database
+    /// Replaced only under the lock, by `rewrite`.
+    nonisolated(unsafe) var database: Database
     let mutable = Mutex(MutableState())
     /// The free bytes inside the database file as of the last write. Deleted and compacted rows leave this space.
     let reusable = Atomic<Int>(0)
+    let readers: Mutex<Readers> = Mutex(Readers())
 
     /// The cluster that the state belongs to; nil if it is not known here. It is written with the state and compared at
     /// startup.
@@ -57,12 +65,12 @@ package final class StateStore: Sendable {
     /// SQLite VFS that simulates the files.
     package init(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
-        shouldContinue: @escaping @Sendable () -> Bool = { true }
+        sizes: StepSizes = StepSizes(), shouldContinue: @escaping @Sendable () -> Bool = { true }
     ) throws(DiskError) {
         self.shouldContinue = shouldContinue
         self.cluster = cluster
         self.members = members
-        database = try Database(path: path, durability: .normal, vfs: vfs)
+        database = try Database(path: path, durability: .normal, vfs: vfs, sizes: sizes)
         let schema = try Self.prepareTables(database)
         mutable.withLock { $0.schema = schema }
     }
@@ -71,12 +79,12 @@ package final class StateStore: Sendable {
     /// marked as damaged until `install` fills it.
     package static func open(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
-        setAside: () throws(DiskError) -> Void
+        sizes: StepSizes = StepSizes(), setAside: () throws(DiskError) -> Void
     ) throws(DiskError) -> StateStore {
-        let opened = try openOrPlaceholder(path: path, vfs: vfs, cluster: cluster, members: members)
+        let opened = try openOrPlaceholder(path: path, vfs: vfs, cluster: cluster, members: members, sizes: sizes)
         guard let damage = opened.unreadableReason else { return opened }
         try setAside()
-        let store = try StateStore(path: path, vfs: vfs, cluster: cluster, members: members)
+        let store = try StateStore(path: path, vfs: vfs, cluster: cluster, members: members, sizes: sizes)
         store.requireRebuild(damage)
         return store
     }
@@ -85,14 +93,15 @@ package final class StateStore: Sendable {
     /// store. The caller can then find out whether this member can get its state elsewhere.
     static func openOrPlaceholder(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
-        shouldContinue: @escaping @Sendable () -> Bool = { true }
+        sizes: StepSizes = StepSizes(), shouldContinue: @escaping @Sendable () -> Bool = { true }
     ) throws(DiskError) -> StateStore {
         var damage = ""
         // Tried twice, because a read error may be temporary.
         for _ in 0..<2 {
             do throws(DiskError) {
                 return try StateStore(
-                    path: path, vfs: vfs, cluster: cluster, members: members, shouldContinue: shouldContinue)
+                    path: path, vfs: vfs, cluster: cluster, members: members, sizes: sizes,
+                    shouldContinue: shouldContinue)
             } catch {
                 guard case .damaged(let text) = error else { throw error }
                 damage = text
@@ -104,30 +113,27 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// Writes the changes in one transaction. Changes that are older than the stored state are ignored, because a
-    /// snapshot has overtaken them. Changes that would leave a gap are refused.
+    /// Writes the changes, which take effect together. Changes that are older than the stored state are ignored,
+    /// because a snapshot has overtaken them. Changes that would leave a gap are refused. After `.full` the store keeps
+    /// them, and the next call writes them with its own, which may be the same.
     package func write(_ changes: StateChanges) throws(DiskError) {
         try recordingDamage { mutable throws(DiskError) in
             guard changes.counters.applied.index > mutable.applied else { return }
             // `changes.after` is the applied index that the changes build on.
-            guard changes.after <= mutable.applied else {
+            guard changes.after <= mutable.backlog?.counters.applied.index ?? mutable.applied else {
                 throw .failed("state.sqlite: changes after \(changes.after) do not follow on \(mutable.applied)")
             }
-            try database.transaction { () throws(DiskError) in
-                try writeHistory(changes.events)
-                for (id, lease) in changes.leases { try write(id, lease) }
-                for (client, session) in changes.sessions { try write(client, session) }
-                try writeMeta(changes.counters, changes.hash, changes.configuration, changes.members)
-                try write(changes.times, compacted: changes.counters.compactRevision)
+            if mutable.backlog?.append(changes) == nil { mutable.backlog = changes }
+            mutable.compactRevision = max(mutable.compactRevision, changes.counters.compactRevision)
+            let writtenBefore: Int = readers.withLock { $0.writtenBytes }
+            try writeBacklog(&mutable)
+            // Deleting twice as much as was written keeps up with any rate of writes.
+            let trimBytes: Int = 2 * (readers.withLock { $0.writtenBytes } - writtenBefore)
+            try unlessFull { () throws(DiskError) in try foldIfDue(&mutable) }
+            try unlessFull { () throws(DiskError) in
+                try trimHistory(bytes: max(trimBytes, database.sizes.smallStepBytes), &mutable)
             }
-            mutable.applied = changes.counters.applied.index
-            mutable.currentMembers = makeMembersCopy(changes.configuration, changes.members)
-            mutable.folding.add(changes.events, through: changes.counters.revision)
-            try foldIfDue(needs: changes.counters.compactRevision, &mutable)
-            try trimHistory(
-                to: changes.counters.compactRevision, rows: max(Self.historyRowsPerStep, 2 * changes.events.count),
-                &mutable)
-            try updateReusableBytes()
+            try finishWork()
         }
     }
 
@@ -146,23 +152,27 @@ package final class StateStore: Sendable {
             if mutable.damage != nil {
                 try rebuild(state, configuration)
             } else {
-                do throws(DiskError) { try replaceRows(state, configuration) } catch {
+                do throws(DiskError) {
+                    try dropLargeHistory(&mutable)
+                    try replaceRows(state, configuration)
+                } catch {
                     guard case .damaged = error else { throw error }
                     try rebuild(state, configuration)
                 }
             }
-            try database.checkpoint()
             let savedMembers = mutable.savedMembers
             mutable = MutableState(applied: state.appliedIndex, folding: Folding(through: state.revision))
+            mutable.compactRevision = state.compactRevision
             (mutable.currentMembers, mutable.savedMembers) = (
                 makeMembersCopy(configuration, state.sortedMembers), savedMembers
             )
+            try database.checkpoint()
             try saveMembersCopy(&mutable)
         }
     }
 
     private func replaceRows(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
-        try database.transaction { () throws(DiskError) in
+        try database.step { () throws(DiskError) in
             for table in ["current", "history", "more", "leases", "sessions", "times"] {
                 try database.execute("DELETE FROM \(table)")
             }
@@ -170,6 +180,7 @@ package final class StateStore: Sendable {
             try writeMeta(state.counters, state.stateHash, configuration, state.sortedMembers)
             try writeFoldedRevision(state.revision)
             try storeCondition(.intact)
+            return 0
         }
     }
 
@@ -202,18 +213,73 @@ package final class StateStore: Sendable {
 // MARK: Writing
 
 extension StateStore {
-    /// Writes one row of `history` for each revision. The further parts of a large revision go to the table `more`.
-    private func writeHistory(_ items: [RevisionEvents]) throws(DiskError) {
-        guard !items.isEmpty else { return }
-        let statement = try database.prepare("INSERT OR REPLACE INTO history(revision, events) VALUES(?1, ?2)")
+    /// The first part of a revision, which is a row of `history`, or a further one, which is a row of `more`.
+    private typealias HistoryRow = (part: Int, item: RevisionEvents)
+
+    /// Stores the changes so that `reserveBytes` remain, and clears the backlog. Large changes take several steps, and
+    /// only the last has their first revision and the applied index. Until then the other rows lie behind a gap, where
+    /// no start reads them.
+    func store(_ changes: StateChanges, leaving reserveBytes: Int, _ mutable: inout MutableState) throws(DiskError) {
+        try deleteHistory(mutable.folding.writtenRevision.next..<Revision(.max))
+        let bytes: Int = changes.events.reduce(0) { $0 + $1.bytes }
+        var rows: ArraySlice<HistoryRow> = historyRows(changes.events)[...]
+        var lastRow: HistoryRow?
+        if bytes > (database.isShortOfSpace ? database.sizes.smallStepBytes : database.sizes.stepBytes) {
+            // Steps that cannot be completed would only fill the disk.
+            let valueBytes: Int = changes.events.lazy.flatMap(\.events).reduce(0) {
+                $0 + $1.current.value.count + ($1.previous?.value.count ?? 0)
+            }
+            try database.requireRoom(forBytes: valueBytes + reserveBytes)
+            lastRow = rows.popFirst()
+        }
+        var isStored: Bool = false
+        while !isStored {
+            var rest: ArraySlice<HistoryRow> = []
+            try database.step { () throws(DiskError) in
+                rest = rows
+                while let row = rest.popFirst() {
+                    try write(row)
+                    isStored = lastRow == nil || !database.isStepFull
+                    guard isStored else { return reserveBytes }
+                }
+                if let lastRow { try write(lastRow) }
+                try writeAllButHistory(changes)
+                isStored = true
+                return reserveBytes
+            }
+            rows = rest
+        }
+        (mutable.applied, mutable.backlog) = (changes.counters.applied.index, nil)
+        mutable.currentMembers = makeMembersCopy(changes.configuration, changes.members)
+        mutable.folding.add(changes.events, through: changes.counters.revision)
+        readers.withLock { $0.writtenBytes += bytes }
+    }
+
+    private func writeAllButHistory(_ changes: StateChanges) throws(DiskError) {
+        for (id, lease) in changes.leases { try write(id, lease) }
+        for (client, session) in changes.sessions { try write(client, session) }
+        try writeMeta(changes.counters, changes.hash, changes.configuration, changes.members)
+        try write(changes.times, compacted: changes.counters.compactRevision)
+    }
+
+    private func historyRows(_ items: [RevisionEvents]) -> [HistoryRow] {
+        var rows: [HistoryRow] = []
+        rows.reserveCapacity(items.count)
         for item in items {
-            let parts = item.parts(bytesMax: Self.historyRowBytesMax)
-            try statement.bind(1, item.revision.rawValue).bind(2, encodeRow(parts[0])).run()
-            for (number, part) in parts.enumerated().dropFirst() {
-                try database.prepare("INSERT OR REPLACE INTO more(revision, part, events) VALUES(?1, ?2, ?3)")
-                    .bind(1, part.revision.rawValue).bind(2, Int64(number)).bind(3, encodeRow(part)).run()
+            for (number, part) in item.parts(bytesMax: database.sizes.rowBytesMax).enumerated() {
+                rows.append((number, part))
             }
         }
+        return rows
+    }
+
+    private func write(_ row: HistoryRow) throws(DiskError) {
+        guard row.part > 0 else {
+            return try database.prepare("INSERT OR REPLACE INTO history(revision, events) VALUES(?1, ?2)")
+                .bind(1, row.item.revision.rawValue).bind(2, encodeRow(row.item)).run()
+        }
+        try database.prepare("INSERT OR REPLACE INTO more(revision, part, events) VALUES(?1, ?2, ?3)")
+            .bind(1, row.item.revision.rawValue).bind(2, Int64(row.part)).bind(3, encodeRow(row.item)).run()
     }
 
     private func encodeRow(_ part: RevisionEvents) -> [UInt8] {
@@ -270,20 +336,6 @@ extension StateStore {
         ).bind(1, writer.bytes).bind(2, encodedConfiguration).bind(3, memberList.bytes).run()
     }
 
-    /// Deletes at most `rows` history rows below `revision`, and leaves the rest to later batches. Rows that the table
-    /// of records still needs are kept.
-    private func trimHistory(to revision: Revision, rows: Int, _ mutable: inout MutableState) throws(DiskError) {
-        guard revision > mutable.compacted else { return }
-        let statement = try database.prepare("SELECT min(revision) FROM history")
-        let oldest = try statement.step() ? statement.integer(0) : revision.rawValue
-        statement.reset()
-        let firstNeeded = min(revision.rawValue, mutable.folding.foldedRevision.rawValue &+ 1)
-        let bound = min(firstNeeded, max(oldest, 0) &+ Int64(rows))
-        try database.prepare("DELETE FROM history WHERE revision < ?1").bind(1, bound).run()
-        try database.prepare("DELETE FROM more WHERE revision < ?1").bind(1, bound).run()
-        if bound == revision.rawValue { mutable.compacted = revision }
-    }
-
     private func writeAll(_ state: StateMachine) throws(DiskError) {
         var failure: DiskError?
         state.view.forEach(.all) { record in
@@ -291,7 +343,7 @@ extension StateStore {
             return failure == nil
         }
         if let failure { throw failure }
-        try writeHistory(state.history)
+        for row in historyRows(state.history) { try write(row) }
         for lease in state.leases.sorted { try write(lease.id, lease) }
         for session in state.sessions.sorted { try write(session.client, session) }
     }

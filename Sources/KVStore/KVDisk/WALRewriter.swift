@@ -22,8 +22,9 @@ struct WALRewriter {
     private let path: String
 
     /// Rewrites the WAL of the database at this path, through the SQLite VFS with this name. Does nothing if there is
-    /// no WAL.
-    static func run(_ databasePath: String, vfs name: String?) throws(DiskError) {
+    /// no WAL. Beyond `keptBytes`, it removes the frames of a transaction that never committed, which may have filled
+    /// the disk.
+    static func run(_ databasePath: String, vfs name: String?, keptBytes: Int) throws(DiskError) {
         let path = databasePath + "-wal"
         guard databasePath != ":memory:", let vfs = sqlite3_vfs_find(name) else { return }
         var exists: Int32 = 0
@@ -40,11 +41,15 @@ struct WALRewriter {
         let code = vfs.pointee.xOpen?(vfs, pathCopy, file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_WAL, nil)
         guard code == SQLITE_OK, let methods = file.pointee.pMethods else { throw .failed("\(path) cannot be opened") }
         defer { _ = methods.pointee.xClose?(file) }
-        try WALRewriter(file: file, methods: methods.pointee, path: path).run()
+        try WALRewriter(file: file, methods: methods.pointee, path: path).run(keptBytes)
     }
 
-    private func run() throws(DiskError) {
-        let end = try endOfValidFrames()
+    private func run(_ keptBytes: Int) throws(DiskError) {
+        var (end, committedEnd) = try endOfValidFrames()
+        if end > max(committedEnd, keptBytes) {
+            end = max(committedEnd, keptBytes)
+            try check(methods.xTruncate?(file, Int64(end)), "shortened")
+        }
         guard end > 0 else { return }
         var offset = 0
         while offset < end {
@@ -57,25 +62,28 @@ struct WALRewriter {
         try check(methods.xSync?(file, SQLITE_SYNC_NORMAL), "synced")
     }
 
-    /// The end of the WAL's valid frames; later ones are from an earlier use of the file. 0 without a valid header.
-    private func endOfValidFrames() throws(DiskError) -> Int {
+    /// The end of the WAL's valid frames, and of the last one that commits. Later frames are from an earlier use of the
+    /// file. Both are 0 without a valid header.
+    private func endOfValidFrames() throws(DiskError) -> (all: Int, committed: Int) {
         var size: Int64 = 0
         try check(methods.xFileSize?(file, &size), "measured")
         var header = [UInt8](repeating: 0, count: Self.headerBytes)
-        guard size >= Int64(Self.headerBytes), try read(&header, at: 0) else { return 0 }
+        guard size >= Int64(Self.headerBytes), try read(&header, at: 0) else { return (0, 0) }
         // The header has the magic number at offset 0 (its lowest bit varies), the page size at 8 and two salts at 16.
         // A frame is valid only if it repeats those salts, at its offset 8.
         let pageBytes = Int(bigEndianUInt32(header, 8))
         guard bigEndianUInt32(header, 0) & ~1 == Self.magic, pageBytes >= 512, pageBytes <= Self.pageBytesMax else {
-            return 0
+            return (0, 0)
         }
         let salts = header[16..<24]
-        var end = Self.headerBytes
+        var (end, committedEnd) = (Self.headerBytes, Self.headerBytes)
         var frame = [UInt8](repeating: 0, count: Self.frameHeaderBytes)
         while end + Self.frameHeaderBytes + pageBytes <= Int(size), try read(&frame, at: end), frame[8..<16] == salts {
             end += Self.frameHeaderBytes + pageBytes
+            // Only a frame that commits has the size of the database, at its offset 4.
+            if bigEndianUInt32(frame, 4) != 0 { committedEnd = end }
         }
-        return end
+        return (end, committedEnd)
     }
 
     private func bigEndianUInt32(_ bytes: [UInt8], _ offset: Int) -> UInt32 {

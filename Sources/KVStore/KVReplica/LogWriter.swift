@@ -1,5 +1,6 @@
 // The thread that writes the Raft log. Saves that queue up while the disk is busy form the next batch. A snapshot is
 // installed before the log is reset to it. On a full disk the write is retried; any other failure ends the process.
+// While the store's files are lost, all steps are held back, and a failure is no reason to end.
 import Glibc
 import KVCore
 import KVDisk
@@ -20,8 +21,23 @@ package final class LogWriter: Sendable {
         var steps: [Step] = []
         /// Whether `drain` is queued or running on the thread.
         var isScheduled = false
+        /// The steps of the kind `other` that have not run yet.
+        var otherCount: Int = 0
+        /// The index up to which the log is to be compacted.
+        var compaction: LogIndex?
+        /// Another member leads, and so has the history too.
+        var followsLeader: Bool = false
+        var isHeld: Bool = false
+        /// Changes whenever steps may have been taken or put back, which outdates an image.
+        var generation: Int = 0
+        /// A failed write of the state's thread, which the next check of the files judges.
+        var stateFailure: DiskError?
     }
+    /// The check of the store's files, and the receiver of its results, which runs on the log's thread.
+    private let watch: Mutex<(files: StoreFiles, report: @Sendable (FileReport) -> Void)?> = Mutex(nil)
+    private let isCheckDue: Atomic<Bool> = Atomic(false)
     private let log: LogStore
+    private let compactsEarly: Bool
     private let state: Mutex<StateStore?>
     private let thread = WorkerThread("log", niceness: WorkerThread.urgentNiceness)
     /// The metric for the durations of saves.
@@ -35,11 +51,11 @@ package final class LogWriter: Sendable {
     /// `state` is nil while the database is being read; `use` provides it later. After each batch, `saved` gets the ID
     /// of its last save, the number of saves and the seconds they took. Both callbacks run on the log's thread.
     package init(
-        log: LogStore, state: StateStore?, syncs: DurationHistogram,
+        log: LogStore, state: StateStore?, syncs: DurationHistogram, compactsEarly: Bool = false,
         saved: @escaping @Sendable (SaveID, Int, Double) -> Void,
         failed: @escaping @Sendable (DiskError) -> Void
     ) {
-        self.log = log
+        (self.log, self.compactsEarly) = (log, compactsEarly)
         self.state = Mutex(state)
         self.syncs = syncs
         self.saved = saved
@@ -47,7 +63,10 @@ package final class LogWriter: Sendable {
     }
 
     /// Provides the state database, into which snapshots from the leader are installed.
-    func use(_ store: StateStore) { state.withLock { $0 = store } }
+    func use(_ store: StateStore) {
+        state.withLock { $0 = store }
+        thread.submit { [self] in files?.use(store) }
+    }
 
     private func requireStateStore() throws(DiskError) -> StateStore {
         guard let store = state.withLock({ $0 }) else { throw .failed("state.sqlite is not open") }
@@ -56,16 +75,25 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
+    func note(followsLeader: Bool) { queue.withLock { $0.followsLeader = followsLeader } }
+
     /// Marks the current state as corrupt, in order with the queued saves. The mark covers the states of all earlier
     /// saves; a snapshot in a later save replaces the corrupt state.
     package func distrustState() { add(.distrust) }
 
     /// Runs `work` on the log's thread, before all saves, marks and compactions that are submitted later.
-    func run(_ work: @escaping @Sendable () -> Void) { add(.other(work)) }
+    func run(_ work: @escaping @Sendable () -> Void) {
+        add(
+            .other { [self] in
+                work()
+                queue.withLock { $0.otherCount -= 1 }
+            })
+    }
 
     private func add(_ step: Step) {
         let needsScheduling = queue.withLock { queue in
             queue.steps.append(step)
+            if case .other = step { queue.otherCount += 1 }
             defer { queue.isScheduled = true }
             return !queue.isScheduled
         }
@@ -82,12 +110,21 @@ package final class LogWriter: Sendable {
 
     /// Drops the log entries up to `index`. On a full disk this is skipped, and a later compaction drops them.
     func compact(to index: LogIndex) {
+        queue.withLock { $0.compaction = index }
         thread.submit { [self] in
-            guard !isAbandoned.load(ordering: .relaxed) else { return }
+            guard !isAbandoned.load(ordering: .relaxed), !isHeld else { return }
             reportingFailure { () throws(DiskError) in
                 try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
             }
         }
+    }
+
+    /// Frees space for waiting saves. The history goes if this member need not keep it, or the leader has it. The
+    /// latest compaction runs ahead of the saves, which is safe because it drops only saved entries.
+    private func makeRoom() throws(DiskError) {
+        if compactsEarly || queue.withLock({ $0.followsLeader }) { try state.withLock { $0 }?.giveUpHistory() }
+        guard let index = queue.withLock({ $0.otherCount == 0 ? $0.compaction : nil }) else { return }
+        try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
     }
 
     /// Stops the thread and returns whether it has ended. With `isAbandoned`, queued saves are dropped, as in a crash.
@@ -104,9 +141,12 @@ package final class LogWriter: Sendable {
             guard !isAbandoned.load(ordering: .relaxed) else { return }
             let startTime = Clock.milliseconds()
             var progress: (last: SaveID, count: Int)?
-            guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else { return }
+            guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else {
+                return putBack(batch)
+            }
             if let progress { saved(progress.last, progress.count, Double(Clock.milliseconds() - startTime) / 1000) }
         }
+        guard !isHeld else { return }
         // Nothing waits now, so there is time to preallocate the log's next segment file.
         reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.prepare() } }
     }
@@ -119,10 +159,10 @@ package final class LogWriter: Sendable {
     }
 
     private func takeSteps() -> [Step]? {
-        queue.withLock { queue in
-            defer { queue.steps = [] }
-            queue.isScheduled = !queue.steps.isEmpty
-            return queue.steps.isEmpty ? nil : queue.steps
+        checkFilesIfDue()
+        return queue.withLock { queue in
+            queue.isScheduled = !queue.steps.isEmpty && !queue.isHeld
+            return queue.isScheduled ? exchange(&queue.steps, with: []) : nil
         }
     }
 
@@ -153,21 +193,23 @@ package final class LogWriter: Sendable {
     /// Writes the saves to the log, and retries while the disk is full. Retrying is safe, because a failed write is
     /// rolled back.
     private func saveRetrying(_ saves: [Save]) throws(DiskError) {
-        guard !saves.isEmpty else { return }
-        while true {
+        var saves: [Save] = saves
+        while !saves.isEmpty {
             do throws(DiskError) {
                 let startTime = Clock.seconds()
-                try log.save(saves)
-                return syncs.observe(Clock.seconds() - startTime)
+                try log.save(whatFits: &saves)
+                syncs.observe(Clock.seconds() - startTime)
             } catch {
                 guard case .full = error, waitForDiskSpace() else { throw error }
+                try makeRoom()
             }
         }
     }
 
-    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned.
+    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned or is held.
     private func waitForDiskSpace() -> Bool {
-        guard !isAbandoned.load(ordering: .relaxed) else { return false }
+        checkFilesIfDue()
+        guard !isAbandoned.load(ordering: .relaxed), !isHeld else { return false }
         usleep(200_000)  // 200 ms
         return true
     }
@@ -180,9 +222,101 @@ package final class LogWriter: Sendable {
             return true
         } catch {
             // Errors are not reported once the writer has been abandoned.
-            if !isAbandoned.load(ordering: .relaxed) { failed(error) }
+            if !isAbandoned.load(ordering: .relaxed) { judge(error, of: .log) }
             return false
         }
+    }
+}
+
+// MARK: Lost files
+
+extension LogWriter {
+    private var files: StoreFiles? { watch.withLock { $0?.files } }
+    private var isHeld: Bool { queue.withLock { $0.isHeld } }
+
+    func watch(_ files: StoreFiles, report: @escaping @Sendable (FileReport) -> Void) {
+        watch.withLock { $0 = (files, report) }
+    }
+
+    /// Call this after the member has written its founding mark.
+    func noteFounding() {
+        thread.submit { [self] in
+            do throws(FileError) { try files?.readFixedFiles() } catch { failed(.failed("\(error)")) }
+        }
+    }
+
+    /// Checks the files between two batches. A failure of the state's thread ends the process unless files are lost.
+    func checkFiles(afterStateFailure failure: DiskError? = nil) {
+        if let failure { queue.withLock { $0.stateFailure = failure } }
+        if !isCheckDue.exchange(true, ordering: .acquiringAndReleasing) {
+            thread.submit { [self] in checkFilesIfDue() }
+        }
+    }
+
+    private func checkFilesIfDue() {
+        guard isCheckDue.exchange(false, ordering: .acquiringAndReleasing), !isAbandoned.load(ordering: .relaxed)
+        else { return }
+        if let failure = queue.withLock({ $0.stateFailure.take() }) { return judge(failure, of: .state) }
+        let trouble: StoreFileTrouble? = files?.findTrouble()
+        if trouble != nil || isHeld { publish(FileReport(trouble: trouble)) }
+    }
+
+    private func judge(_ failure: DiskError, of part: StoreFiles.Part) {
+        guard let files, files.findTrouble() != nil || isHeld else { return failed(failure) }
+        files.spoil(part)
+        publish(FileReport(trouble: files.findTrouble()))
+    }
+
+    /// Holds or releases the steps, and tells the loop.
+    private func publish(_ report: FileReport) {
+        let isWhole: Bool = report.trouble == nil
+        let wasHeld: Bool = queue.withLock { queue in
+            if isWhole { queue.generation += 1 }
+            return exchange(&queue.isHeld, with: !isWhole)
+        }
+        if case .unmounted? = report.trouble, !wasHeld { files?.noteUnmounted() }
+        watch.withLock { $0?.report }?(report)
+        if isWhole { thread.submit { [self] in drain() } }
+    }
+
+    /// Keeps a batch that has failed, if the files are to be written again.
+    private func putBack(_ batch: [Step]) {
+        queue.withLock { queue in
+            guard queue.isHeld else { return }
+            (queue.steps, queue.isScheduled, queue.generation) = (batch + queue.steps, false, queue.generation + 1)
+            // Those of the batch run again, even if they have run already.
+            queue.otherCount = queue.steps.count { if case .other = $0 { true } else { false } }
+        }
+    }
+
+    /// Writes the lost files from an image that covers all saves submitted so far.
+    func restoreFiles(_ image: ReplicaImage) {
+        let (covered, generation): ([Step], Int?) = queue.withLock { ($0.steps, $0.isHeld ? $0.generation : nil) }
+        thread.submit { [self] in
+            checkFilesIfDue()
+            guard let files, !isAbandoned.load(ordering: .relaxed) else { return }
+            let isCurrent: Bool = queue.withLock { $0.generation == generation }
+            guard isCurrent, let parts = files.restore(image, isStatePending: covered.contains(where: Self.needsState))
+            else { return publish(FileReport(trouble: files.findTrouble(), restore: .failed)) }
+            if parts.contains(.log) { finish(covered) }
+            publish(FileReport(trouble: nil, restore: .done))
+        }
+    }
+
+    private static func needsState(_ step: Step) -> Bool {
+        switch step {
+        case .save(let save): save.state != nil
+        case .distrust: true
+        case .other: false
+        }
+    }
+
+    /// Completes the first steps of the queue, whose effects on log and state the new files have.
+    private func finish(_ covered: [Step]) {
+        queue.withLock { $0.steps.removeFirst(covered.count) }
+        for case .other(let work) in covered { work() }
+        let ids: [SaveID] = covered.compactMap { if case .save(let save) = $0 { save.raft.id } else { nil } }
+        if let last = ids.last { saved(last, ids.count, 0) }
     }
 }
 

@@ -10,7 +10,7 @@ enum PeerProtocol {
     /// The size of the length that precedes each frame.
     static let lengthBytes = 4
     static let version: UInt64 = 1
-    static let frameBytesMax = 64 << 20
+    static let frameBytesMax = PeerInbox.messageBytesMax
     /// Size limit of the first frame, which arrives before the peer is identified.
     static let helloBytesMax = 64
     /// The limit on the bytes that the socket has not accepted yet. Above it, messages to this peer are dropped.

@@ -26,6 +26,10 @@ final class PeerLink: @unchecked Sendable {
     private let metrics: PeerMetrics
     private let events: PeerTransportEvents
     private var channel: (any Channel)?
+    /// Belongs to `channel`, and is lost with it.
+    private var outbox: PeerOutbox = PeerOutbox()
+    /// Whether another member answers at this one's address, as after the loss of a disk. It is not dialled then.
+    var isAddressTaken: Bool = false
     private var isDialling = false
     private var isClosed = false
     /// Whether messages were written since the last flush.
@@ -65,7 +69,7 @@ final class PeerLink: @unchecked Sendable {
     /// unacknowledged for 5 s. That also hits a peer that reads nothing, but a running member always reads.
     func dial() {
         guard !isClosed, !isDialling, channel == nil else { return }
-        guard !configuration.cut.isActive else { return dialLater() }
+        guard !configuration.cut.isActive, !isAddressTaken else { return dialLater() }
         isDialling = true
         let waterMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 1 << 20, high: PeerProtocol.queueBytesMax)
         ClientBootstrap(group: eventLoop)
@@ -80,15 +84,20 @@ final class PeerLink: @unchecked Sendable {
 
     private func setUp(_ channel: any Channel) throws {
         let reader = FrameReader(
-            onFrame: { [self] bytes in try handleSupersededNotice(bytes) }, onBatchEnd: {},
+            onFrame: { [self] bytes in try handleResponse(bytes) }, onBatchEnd: { [self] in flush() },
             onEnd: { [self] error in handleDisconnect(error) })
         reader.frameBytesMax = PeerProtocol.helloBytesMax
         if let tls { try channel.pipeline.syncOperations.addHandler(tls.makeHandler(host: member.host)) }
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// Handles the only message that a peer sends back on this connection: this cluster was replaced by a recovery.
-    private func handleSupersededNotice(_ bytes: [UInt8]) throws {
+    /// Handles what a peer sends back on this connection: a receipt, or that a recovery has replaced this cluster.
+    private func handleResponse(_ bytes: [UInt8]) throws {
+        if let count = PeerInbox.count(inReceipt: bytes) {
+            try outbox.confirm(bytes, now: Clock.milliseconds())
+            if count > 0 { events.delivered(member.id, nil) }
+            return writeFragments()
+        }
         let notice = try SupersededNotice(decoding: bytes)
         guard notice.old == configuration.clusterID, !isClosed else { throw PeerProtocolError.malformed }
         events.superseded(member.id, notice.new)
@@ -100,7 +109,7 @@ final class PeerLink: @unchecked Sendable {
         case .success(let channel):
             if isClosed { return channel.close(promise: nil) }
             guard channel.isActive else { return dialLater() }
-            self.channel = channel
+            (self.channel, outbox) = (channel, PeerOutbox())
             publishContact()
             wasConnected = true
             connectedAt = Clock.milliseconds()
@@ -108,7 +117,7 @@ final class PeerLink: @unchecked Sendable {
             filler = PeerProtocol.filler(bytes: min(counters?.segmentBytes ?? 0, PeerProtocol.fillerBytesMax))
             // The hello shares a full packet, or each new connection would end the silence of a link that loses those.
             let hello = PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id)
-            writeFrames([hello.encode(), PeerProtocol.keepAlive, filler], channel)
+            writeFrames([hello.encode(), PeerProtocol.keepAlive, PeerInbox.offer, filler], channel)
             channel.flush()
             events.connected(member.id)
         case .failure(let error):
@@ -131,7 +140,7 @@ final class PeerLink: @unchecked Sendable {
     /// short-lived connection counts as a refusal, and is redialled only after the back-off.
     private func handleDisconnect(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
-        channel = nil
+        (channel, outbox) = (nil, PeerOutbox())
         metrics.isConnected.store(false, ordering: .relaxed)
         // Reports that messages to this peer may have been lost.
         events.dropped(member.id)
@@ -179,15 +188,33 @@ final class PeerLink: @unchecked Sendable {
 
     /// Queues a message. Returns false if it was dropped.
     func write(_ message: PeerMessage) -> Bool {
-        guard let channel, channel.isWritable else {
-            metrics.sentFailures.wrappingAdd(1, ordering: .relaxed)
-            return false
+        guard let channel, channel.isWritable else { return countDrop() }
+        switch outbox.add(message) {
+        case .now(let frame): writeFrames([frame], channel)
+        case .queued: writeFragments()
+        case .dropped: return countDrop()
         }
-        writeFrames([message.encode()], channel)
         if exchange(&isKeepAliveDue, with: false) { writeFrames([PeerProtocol.keepAlive, filler], channel) }
         (needsFlush, hasWrittenInTick) = (true, true)
         return true
     }
+
+    private func countDrop() -> Bool {
+        metrics.sentFailures.wrappingAdd(1, ordering: .relaxed)
+        return false
+    }
+
+    private func writeFragments() {
+        guard let channel else { return }
+        let now: Int64 = Clock.milliseconds()
+        while let fragment = outbox.nextFragment(now: now) {
+            writeFrames([fragment], channel)
+            needsFlush = true
+        }
+    }
+
+    /// Whether the peer has accepted this link's hello, which names its ID.
+    var isAccepted: Bool { outbox.isPaced }
 
     private func writeFrames(_ frames: [[UInt8]], _ channel: any Channel) {
         var buffer = channel.allocator.buffer(capacity: frames.reduce(0) { $0 + $1.count + PeerProtocol.lengthBytes })

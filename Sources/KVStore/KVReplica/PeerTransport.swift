@@ -15,6 +15,8 @@ import Synchronization
 /// Events for the transport's owner, on the event loop.
 struct PeerTransportEvents {
     var received: (PeerMessage, PeerID) -> Void
+    /// A part of a large message has come from this peer in a lane, or has reached it (nil).
+    var delivered: (PeerID, PeerLane?) -> Void
     /// All messages of one read were delivered.
     var batchEnded: () -> Void
     /// Messages to this peer may have been lost.
@@ -120,6 +122,9 @@ final class PeerTransport: @unchecked Sendable {
     /// Lets each link judge its peer. The incoming connections of a silent peer are closed too, so that it dials again.
     private func tick() {
         for (id, link) in links {
+            link.isAddressTaken = links.values.contains {
+                $0 !== link && $0.isAccepted && $0.hasSameAddress(as: link.member)
+            }
             let own: [ObjectIdentifier: InboundPeer] = sessions.filter { $0.value.sender == id }
             let isExcused: Bool = !own.isEmpty && !own.values.contains { $0.sendsKeepAlives }
             guard link.tick(isExcused: isExcused && !configuration.cut.isActive) else { continue }
@@ -128,7 +133,11 @@ final class PeerTransport: @unchecked Sendable {
     }
 
     /// Any bytes count, because a large frame may take long on a slow link.
-    private func endBatch(_ session: InboundPeer) {
+    private func endBatch(_ session: InboundPeer, _ channel: any Channel) {
+        // A peer that reads no receipts must not fill this member's memory. The next receipt covers the earlier ones.
+        if let receipt = session.inbox.takeReceipt(), channel.isWritable {
+            channel.writeAndFlush(PeerLookup.frame(receipt), promise: nil)
+        }
         if let sender = session.sender, !configuration.cut.isActive { links[sender]?.hear() }
         events.batchEnded()
     }
@@ -242,7 +251,7 @@ final class PeerTransport: @unchecked Sendable {
         }
         let reader = FrameReader(
             onFrame: { [self] bytes in try received(bytes, session, channel) },
-            onBatchEnd: { [self] in endBatch(session) },
+            onBatchEnd: { [self] in endBatch(session, channel) },
             onEnd: { [self] error in
                 helloTimeout.cancel()
                 // Breaks the reference cycle between these closures and the reader.
@@ -281,12 +290,15 @@ final class PeerTransport: @unchecked Sendable {
             if isKeepAlive, !session.sendsKeepAlives {
                 for other in sessions.values where other.sender == sender { other.sendsKeepAlives = true }
             }
+            let isIdle: Bool = isKeepAlive || PeerProtocol.isFiller(bytes)
+            let message: PeerMessage? = isIdle ? nil : try session.inbox.add(bytes)
             if configuration.cut.isActive { return }
             // Traffic is counted only once the sender is known as a member.
             if session.peerMetrics == nil, links[sender] != nil { session.peerMetrics = metrics.peerMetrics(sender) }
             session.peerMetrics?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
-            if isKeepAlive || PeerProtocol.isFiller(bytes) { return }
-            return events.received(try PeerMessage(decoding: bytes), sender)
+            if let lane = PeerInbox.lane(of: bytes) { events.delivered(sender, lane) }
+            if let message { events.received(message, sender) }
+            return
         }
         try session.checkCertificate()
         if PeerLookup.isRequest(bytes) { return try answer(bytes, channel) }
@@ -320,6 +332,7 @@ private final class InboundPeer {
     /// Nil until the hello is accepted.
     var sender: PeerID?
     var peerMetrics: PeerMetrics?
+    var inbox: PeerInbox = PeerInbox()
     /// False for a peer of an earlier build, which sends nothing on an idle link.
     var sendsKeepAlives = false
     /// Called for the first frame; throws when the certificate is not a member's.

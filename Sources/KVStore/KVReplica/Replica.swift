@@ -24,6 +24,7 @@ package final class Replica: Sendable {
 
     /// Opens (or makes) the data directory and reads its log. Throws when it is locked, damaged or unwritable.
     package init(_ requested: ReplicaConfiguration) throws {
+        if let obstacle = try StoreMount.obstacle(to: requested.dataDirectory) { throw ConfigurationError(obstacle) }
         let configuration = try requested.withStoredIdentity()
         try configuration.validate()
         try configuration.writeWitnessIdentityIfNeeded()

@@ -83,6 +83,8 @@ package struct ReplicaConfiguration: Sendable {
     package var diskFreeBytesMin = 0
     /// How much history this replica keeps when it leads.
     package var compaction = ReplicaLimits().compaction
+    /// Whether the cluster keeps less history than that when it outgrows the quota or this replica's disk.
+    package var compactsEarly: Bool = false
     /// The interval between syncs of the state database. After a sync, the log entries that it covers may be deleted.
     package var checkpointMilliseconds: Int64 = 5000
     /// The number of log entries kept for lagging followers. A follower that lags further is sent a snapshot.
@@ -133,6 +135,7 @@ package struct ReplicaConfiguration: Sendable {
         limits.pendingMax = pendingProposalsMax
         limits.stateBytesMax = stateBytesMax
         limits.compaction = compaction
+        limits.compactsEarly = compactsEarly
         limits.logTailEntries = max(1, logTailEntries)
         limits.windowRevisionsMax = max(1, windowRevisionsMax)
         limits.applyKeysMax = max(0, applyKeysMax)

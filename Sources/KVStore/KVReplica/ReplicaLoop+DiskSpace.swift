@@ -1,8 +1,10 @@
-// The loop checks the disk's free space once a second, on another thread, since a hanging disk answers late.
+// The loop checks the disk's free space once a second, and sooner under many writes, which could otherwise use up the
+// reserve in between. It does so on another thread, since a hanging disk answers late.
 import KVCore
 import KVDisk
 import Logging
 import NIOPosix
+import Raft
 import Synchronization
 
 extension Replica {
@@ -12,6 +14,7 @@ extension Replica {
 
 extension ReplicaLoop {
     private static let diskSpaceCheckMilliseconds: Int64 = 1000
+    private static let diskSpaceCheckBytes: Int = SpaceBudget.stepBytesDefault / 2
 
     struct DiskSpaceReading: Sendable {
         /// Nil if the disk could not be measured.
@@ -24,10 +27,13 @@ extension ReplicaLoop {
         if isCheckingDiskSpace, let reading = diskSpaceReading.withLock({ $0.take() }) {
             recordDiskSpace(reading.space)
         }
-        guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace,
-            now - lastDiskSpaceCheck >= Self.diskSpaceCheckMilliseconds
+        guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace else { return }
+        let changedBytes: Int = readCore { $0.state.historySizes.totalBytes }
+        guard
+            now - lastDiskSpaceCheck.time >= Self.diskSpaceCheckMilliseconds
+                || changedBytes - lastDiskSpaceCheck.changedBytes >= Self.diskSpaceCheckBytes
         else { return }
-        (isCheckingDiskSpace, lastDiskSpaceCheck) = (true, now)
+        (isCheckingDiskSpace, lastDiskSpaceCheck) = (true, (now, changedBytes))
         let path = configuration.dataDirectory
         NIOThreadPool.singleton.submit { [self] state in
             guard case .active = state else { return }
@@ -41,8 +47,14 @@ extension ReplicaLoop {
         guard let space else { return }
         // The free space inside the database file, which later writes reuse.
         let reusable = stateStore.withLock { $0?.reusableBytes } ?? 0
-        let hasChanged = diskSpaceMonitor.update(space, reusableBytes: reusable)
-        status.withLock { ($0.diskFreeBytes, $0.isDiskLow) = (space.freeBytes, diskSpaceMonitor.isLow) }
+        let unwritten: Int = core.state.unsavedBytes + (stateWriter?.unwrittenBytes ?? 0)
+        let hasChanged = diskSpaceMonitor.update(space, reusableBytes: reusable, unwrittenBytes: unwritten)
+        core.diskMeasured(roomBytes: diskSpaceMonitor.roomBytes, isTight: diskSpaceMonitor.isTight)
+        logWriter?.note(followsLeader: ![nil, configuration.id].contains(core.raft.leader))
+        status.withLock { status in
+            (status.diskFreeBytes, status.diskTotalBytes) = (space.freeBytes, space.totalBytes)
+            (status.isDiskLow, status.isHistoryShort) = (diskSpaceMonitor.isLow, core.isHistoryShort)
+        }
         guard hasChanged else { return }
         core.diskSpaceChanged(isLow: diskSpaceMonitor.isLow)
         let details: Logger.Metadata = [

@@ -73,7 +73,8 @@ extension ReplicaLoop {
             loaded.store, at: core.state.revision, eventLoop,
             checkpointMilliseconds: configuration.checkpointMilliseconds, syncs: metrics.stateSyncs,
             durable: { [self] index in core.stateDurable(at: index) },
-            failed: { [self] error in fatal("\(error)") })
+            failed: { [self] error in stateWriteFailed(error) })
+        stateWriter?.isPaused = fileWatch.trouble != nil
         if let damage = loaded.damage {
             configuration.logger.error(
                 "the state is damaged: nothing is served until the leader has sent a snapshot",

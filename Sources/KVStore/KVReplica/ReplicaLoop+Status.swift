@@ -59,6 +59,7 @@ extension ReplicaLoop {
         status.stateBytes = numbers.stateBytes
         status.stateBytesMax = core.limits.stateBytesMax
         status.logBytes = core.raft.logBytes
+        status.transfers = core.transfers
         status.watchCount = numbers.watchCount
         status.leaseCount = numbers.leaseCount
         status.refusesGrowth = numbers.refusesGrowth

@@ -82,8 +82,9 @@ final class ReplicaLoop: @unchecked Sendable {
     struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
     var diskSpaceMonitor: DiskSpaceMonitor
-    var lastDiskSpaceCheck = Int64.min / 2
+    var lastDiskSpaceCheck: (time: Int64, changedBytes: Int) = (.min / 2, 0)
     var isCheckingDiskSpace = false
+    var fileWatch: FileWatch = FileWatch()
     let diskSpaceReading: Mutex<DiskSpaceReading?> = Mutex(nil)
     /// A round of the loop that takes longer than this is counted in `slowRoundsTotal`.
     private static let slowMilliseconds: Int64 = 100
@@ -142,46 +143,14 @@ final class ReplicaLoop: @unchecked Sendable {
         self.openedStorage = nil
         logWriter = LogWriter(
             log: openedStorage.folder.log, state: nil, syncs: metrics.logSyncs,
+            compactsEarly: core.limits.compactsEarly,
             saved: { [self] id, count, seconds in eventLoop.execute { [self] in saved(id, count, seconds) } },
             failed: { [self] error in eventLoop.execute { [self] in fatal("\(error)") } })
+        logWriter?.watch(try StoreFiles(configuration, openedStorage.folder)) { [self] report in
+            eventLoop.execute { [self] in take(report) }
+        }
         if let state = openedStorage.state { use(state) } else { readState(openedStorage.folder) }
-        let events = PeerTransportEvents(
-            received: { [self] message, peer in
-                guard !awaitsFoundingCheck else { return }
-                counters.messagesReceivedTotal += 1
-                let now = Clock.milliseconds()
-                // A promise not to vote, which this message may ask for, must count from now.
-                if configuration.raft.leaseReads { core.updateClock(now) }
-                // Gives the core the current time, in case the loop was idle.
-                core.wake(at: now)
-                core.receive(message, from: peer)
-                if case .directory(let index, let members) = message { learnAddress(of: peer, members, at: index) }
-            },
-            batchEnded: { [self] in processOutputsSoon() },
-            dropped: { [self] peer in core.unreachable(peer) },
-            connected: { [self] peer in
-                counters.connectionsTotal += 1
-                core.connected(to: peer)
-                sendDirectory(to: peer)
-                processOutputs()
-            },
-            connectionLost: { [self] peer in lostConnection(to: peer) },
-            directory: { [self] in
-                let members = core.members.filter { core.raft.configuration.contains($0.id) }
-                return PeerDirectory(
-                    cluster: configuration.clusterID, members: members, witness: core.raft.configuration.witness)
-            },
-            tookPart: { [self] peer in core.tookPart(peer) },
-            founding: { [self] inquiry, reply in answer(inquiry, reply) },
-            reentry: { [self] reentryRequest, reply in
-                guard let readmit = readmission.withLock({ $0 }) else {
-                    return reply(.refused("the member has not started yet"))
-                }
-                Task { reply(await readmit.ask(reentryRequest.member)) }
-            },
-            isStranger: { [self] peer in core.raft.isStranger(peer) },
-            superseded: { [self] peer, cluster in exitAsSuperseded(by: cluster, peer) })
-        let transport = try PeerTransport(configuration, eventLoop, metrics, events)
+        let transport = try PeerTransport(configuration, eventLoop, metrics, transportEvents)
         self.transport = transport
         let needsNetwork =
             configuration.joins || configuration.initialPeers.count > 1 || configuration.listenPort != 0
@@ -200,7 +169,8 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// Starts to take part in Raft: at startup, or once the founding check has passed.
     func startParticipating() {
-        awaitsFoundingCheck = false
+        if exchange(&awaitsFoundingCheck, with: false) { logWriter?.noteFounding() }
+        fileWatch.checkedAt = Clock.milliseconds()
         processOutputs()
         startTicking()
     }
@@ -238,11 +208,6 @@ final class ReplicaLoop: @unchecked Sendable {
             eventLoop, wait: { [self] in .milliseconds(core.rest()) }, tick: { [self] in processOutputs() })
         self.ticker = ticker
         ticker.restart()
-    }
-
-    private func lostConnection(to peer: PeerID) {
-        core.connectionLost(to: peer)
-        processOutputs()
     }
 
     private func saved(_ id: SaveID, _ count: Int, _ seconds: Double) {
@@ -336,6 +301,7 @@ extension ReplicaLoop {
         }
         evictStalePastViews(now)
         checkDiskSpace(now)
+        watchFiles(now)
         if now - lastRoundTripCheck >= 1000, let milliseconds = transport?.roundTripMilliseconds {
             (lastRoundTripCheck, core.roundTripMilliseconds) = (now, milliseconds)
         }
@@ -343,7 +309,7 @@ extension ReplicaLoop {
         if let fault = readCore({ $0.fault }) { exit(onFault: fault) }
         if mayHaveLostItsDisk { removeNewbornMarker() }
         transport?.flush()
-        stateWriter?.writeIfDue(&core)
+        stateWriter?.writeIfDue(&core, isDiskTight: diskSpaceMonitor.isTight)
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
         publishStatus(&core)
         isProcessingOutputs = false
@@ -404,7 +370,7 @@ extension ReplicaLoop {
 
     /// Drops the cached views of a state that was replaced. Views that are still being built from it will not be
     /// cached.
-    private func invalidateHistoryCaches() {
+    func invalidateHistoryCaches() {
         statesInstalled = core.statesInstalled
         generation.add(1, ordering: .acquiringAndReleasing)
         pastViews.withLock { $0.removeAll() }

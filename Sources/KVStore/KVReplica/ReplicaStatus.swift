@@ -102,6 +102,16 @@ package struct ReplicaStatus: Sendable {
     /// This member's disk is nearly full.
     package var isDiskLow = false
     package var diskFreeBytes = 0
+    /// The size of the file system; 0 until it has been measured.
+    package var diskTotalBytes: Int = 0
+    /// See `ReplicaCore.isHistoryShort`.
+    package var isHistoryShort: Bool = false
+    /// Why this member acknowledges nothing; nil while its files are whole.
+    package var fileTrouble: StoreFileTrouble?
+    /// The last loss after which the files were written again from memory.
+    package var restoredFiles: (cause: StoreFileTrouble, at: ContinuousClock.Instant)?
+    /// On the leader: the snapshots that it is sending.
+    package var transfers: [TransferProgress] = []
     /// The format of new log entries, which every member understands.
     package var entryVersion = EntryFormat.oldest
     package var counters = ReplicaCounters()

@@ -1,6 +1,5 @@
 // Writes the applied state to `state.sqlite` in batches, on its own thread. From time to time a checkpoint syncs the
-// database; only then may earlier log entries be deleted.
-import Glibc
+// database; only then may earlier log entries be deleted. Between batches, the thread frees space in the database.
 import KVCore
 import KVDisk
 import NIOCore
@@ -18,6 +17,12 @@ final class StateWriter: @unchecked Sendable {
     static let batchBytesMax = EventWindow.bytesMaxDefault / 4
     /// A checkpoint is made early once the Raft log has grown by this many bytes, so that the log can be compacted.
     static let logGrowthBytesMax = 8 << 20
+    /// The interval between batches while space is needed, and between attempts on a full disk.
+    private static let urgentMilliseconds: Int64 = 200
+    /// The pause between two steps that free space, unless the disk is nearly full. It leaves the disk to the log.
+    private static let freeingMilliseconds: Int64 = 250
+    /// Without writes, the database is checked this often for space to free, because a long read may have ended.
+    private static let idleFreeingMilliseconds: Int64 = 10_000
     /// The interval in use: the static one, or less if checkpoints are frequent.
     private let batchMilliseconds: Int64
     private let checkpointMilliseconds: Int64
@@ -29,9 +34,21 @@ final class StateWriter: @unchecked Sendable {
     private let durable: @Sendable (LogIndex) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
-    private var isBusy = false
+    private(set) var isBusy = false
+    private let isPausedFlag: Atomic<Bool> = Atomic(false)
+    /// Nothing is written while the store's files are lost.
+    var isPaused: Bool {
+        get { isPausedFlag.load(ordering: .relaxed) }
+        set { isPausedFlag.store(newValue, ordering: .relaxed) }
+    }
     /// Whether some writes have not been synced by a checkpoint yet.
     private var hasUnsyncedWrites = false
+    /// The size of the changes that the store was given and has not written yet.
+    private(set) var unwrittenBytes: Int = 0
+    /// The store has kept changes for which the disk had no room.
+    private var hasBacklog: Bool = false
+    private var mayFreeSpace: Bool = true
+    private var lastFreeing: Int64 = 0
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64
     private var logBytesAtCheckpoint = 0
@@ -57,29 +74,55 @@ final class StateWriter: @unchecked Sendable {
         lastCheckpoint = Clock.milliseconds()
     }
 
-    /// Writes the next changes when the thread is free and enough have gathered. A checkpoint that is due goes first:
-    /// under load there is always something to write.
-    func writeIfDue(_ core: inout ReplicaCore) {
+    /// Starts the next work when the thread is free. A checkpoint that is due goes first, because under load there is
+    /// always something to write. A batch frees as much space as it takes, so the rest of that work can come last.
+    func writeIfDue(_ core: inout ReplicaCore, isDiskTight: Bool) {
         times.note(core.state.revision, at: Clock.unixMilliseconds())
-        guard !isBusy else { return }
+        guard !isBusy, !isPaused else { return }
         let now = Clock.milliseconds()
-        if hasUnsyncedWrites, isCheckpointDue(now, core.raft.logBytes) {
-            hasUnsyncedWrites = false
-            lastCheckpoint = now
-            logBytesAtCheckpoint = core.raft.logBytes
-            run(isCheckpoint: true) { [syncs] store throws(DiskError) in
-                let startTime = Clock.seconds()
-                let index = try store.checkpointIfRoom()
-                if index != nil { syncs.observe(Clock.seconds() - startTime) }
-                return index
-            }
+        let isUrgent: Bool = hasUnsyncedWrites && now - lastCheckpoint >= Self.urgentMilliseconds && core.needsSpace
+        if hasUnsyncedWrites, isUrgent || isCheckpointDue(now, core.raft.logBytes) {
+            (lastCheckpoint, logBytesAtCheckpoint) = (now, core.raft.logBytes)
+            checkpoint()
         } else if isBatchDue(now, core), let changes = changes(of: &core) {
-            hasUnsyncedWrites = true
             lastWrite = now
-            run { [self] store throws(DiskError) in
-                try writeRetrying(changes)
-                return nil
+            write(changes)
+        } else if now - lastFreeing >= freeingPause(isDiskTight) {
+            lastFreeing = now
+            let needs = SpaceNeeds(isUrgent: isDiskTight, budget: core.limits.budget)
+            run { store throws(DiskError) in
+                try store.freeSpace(needs)
+            } then: { [self] in
+                mayFreeSpace = $0
             }
+        }
+    }
+
+    private func freeingPause(_ isDiskTight: Bool) -> Int64 {
+        guard mayFreeSpace else { return isDiskTight ? Self.batchMilliseconds : Self.idleFreeingMilliseconds }
+        return isDiskTight ? 0 : Self.freeingMilliseconds
+    }
+
+    private func checkpoint() {
+        run { [syncs] store throws(DiskError) -> LogIndex? in
+            let startTime = Clock.seconds()
+            let index = try store.checkpointIfRoom()
+            if index != nil { syncs.observe(Clock.seconds() - startTime) }
+            return index
+        } then: { [self] index in
+            // On a full disk the checkpoint is tried again later.
+            hasUnsyncedWrites = index == nil
+            if let index { durable(index) }
+        }
+    }
+
+    /// On a full disk the store keeps the changes for the next batch. Meanwhile the replica serves from memory.
+    private func write(_ changes: StateChanges) {
+        run { store throws(DiskError) -> Bool in
+            try store.writeIfRoom(changes)
+        } then: { [self] isWritten in
+            (hasBacklog, mayFreeSpace) = (!isWritten, true)
+            if isWritten { (hasUnsyncedWrites, unwrittenBytes) = (true, 0) }
         }
     }
 
@@ -94,53 +137,47 @@ final class StateWriter: @unchecked Sendable {
     }
 
     private func isBatchDue(_ now: Int64, _ core: borrowing ReplicaCore) -> Bool {
+        let hasWaited: Bool = now - lastWrite >= Self.urgentMilliseconds
+        if hasBacklog { return hasWaited }
         guard core.hasUnsavedState else { return false }
+        if hasWaited, core.needsSpace { return true }
         return now - lastWrite >= batchMilliseconds || core.state.unsavedRevisions >= Self.batchRevisionsMax
             || core.state.unsavedBytes >= Self.batchBytesMax
     }
 
-    /// Runs `body` on the writing thread. `body` returns the index that has become durable, if any.
-    private func run(
-        isCheckpoint: Bool = false, _ body: @escaping @Sendable (StateStore) throws(DiskError) -> LogIndex?
+    /// Runs `body` on the writing thread, and then `finish` with its result on the event loop.
+    private func run<Value: Sendable>(
+        _ body: @escaping @Sendable (StateStore) throws(DiskError) -> Value,
+        then finish: @escaping @Sendable (Value) -> Void
     ) {
         isBusy = true
         thread.submit { [self] in
-            let result: Result<LogIndex?, DiskError>
+            let result: Result<Value, DiskError>
             do throws(DiskError) { result = .success(try body(store)) } catch { result = .failure(error) }
             eventLoop.execute { [self] in
                 isBusy = false
                 switch result {
-                case .success(let index):
-                    if let index { durable(index) }
-                    // The checkpoint was skipped because the disk is full, so it must be tried again later.
-                    if isCheckpoint, index == nil { hasUnsyncedWrites = true }
+                case .success(let value): finish(value)
                 case .failure(let error): if !isEnding.load(ordering: .relaxed) { failed(error) }
                 }
             }
         }
     }
 
-    /// Writes the changes, and retries while the disk is full. Meanwhile the replica keeps serving from memory.
-    private func writeRetrying(_ changes: StateChanges) throws(DiskError) {
-        try store.write(changes) {
-            usleep(100_000)  // 100 ms
-            return !isEnding.load(ordering: .relaxed)
-        }
-    }
-
     /// The changes since the last call, with the times of their revisions.
     func changes(of core: inout ReplicaCore) -> StateChanges? {
+        let bytes: Int = core.state.unsavedBytes
         var changes = core.takeStateChanges()
+        if changes != nil { unwrittenBytes += bytes }
         changes?.times = times.take()
         return changes
     }
 
     /// Writes the last changes, then ends the thread. Waits only briefly for a full or hanging disk: unwritten changes
-    /// are applied again from the log. If an earlier batch was given up, the store refuses the last changes, since they
-    /// would leave a gap. Returns whether the thread has ended.
+    /// are applied again from the log. Returns whether the thread has ended.
     func end(_ changes: StateChanges?) -> Bool {
         isEnding.store(true, ordering: .relaxed)
-        if let changes {
+        if let changes, !isPaused {
             thread.submit { [store] in
                 do throws(DiskError) {
                     try store.write(changes)

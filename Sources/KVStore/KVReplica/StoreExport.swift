@@ -1,5 +1,6 @@
 // A point-in-time export of the whole store, including its history on disk, from which snapshot files are written. It
 // is taken on the replica's event loop and can then be read on any thread without delaying the loop.
+import Glibc
 import KVCore
 import KVDisk
 import Raft
@@ -18,9 +19,22 @@ package struct StoreExport: Sendable {
     let store: StateStore
     /// The times of the most recent revisions, which may not be on disk yet.
     let recentTimes: [RevisionTime]
+    /// Keeps the history on disk through compactions; nil for a stopped member.
+    var hold: HistoryHold?
 }
 
 extension StoreExport {
+    private static let writeWaitsMax: Int = 200
+
+    /// Blocks until the changes that memory no longer has are on disk. Returns false if that takes ten seconds, as on a
+    /// full disk.
+    package func waitForHistory() -> Bool {
+        for _ in 0..<Self.writeWaitsMax where store.writtenRevision < snapshot.windowFloor && hold != nil {
+            usleep(50_000)  // 50 ms
+        }
+        return store.writtenRevision >= snapshot.windowFloor
+    }
+
     /// Reads from disk the changes of the revisions above `after`, up to and including `through`, oldest first. One
     /// call returns a limited number of them, so the caller repeats it after the last one that it got.
     package func history(after: Revision, through: Revision) throws -> [EncodedRevision] {
@@ -52,7 +66,8 @@ extension Replica {
                 snapshot: loop.core.snapshot, leases: loop.core.state.leases.sorted,
                 members: loop.core.members.filter { raft.contains($0.id) }, learners: Set(raft.learners),
                 applied: loop.core.state.counters.applied, cluster: cluster, store: store,
-                recentTimes: loop.stateWriter?.times.kept ?? [])
+                recentTimes: loop.stateWriter?.times.kept ?? [],
+                hold: store.holdHistory(after: loop.core.state.compactRevision, within: loop.core.limits.budget))
         }
     }
 }

@@ -77,14 +77,21 @@ package final class MasterNode: Sendable {
         _ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger, onJoinFailure: () -> Void = {}
     ) async throws -> MasterNode {
         let identity = try ClusterIdentity(directory: configuration.identityDirectory)
-        if let forked = ForkedMaster(configuration) {
+        func serve(_ service: any HTTPService, until done: () async throws -> Void) async throws {
             let serving = try ServingCertificate(configuration, identity, logger)
-            let http = httpServer(configuration, serving, forked, group, logger)
-            logger.critical("\(forked.explanation)")
+            let http = httpServer(configuration, serving, service, group, logger)
             _ = try await http.start()
             onJoinFailure()
-            try await forked.waitForChoice()
+            try await done()
             await http.stop(grace: .milliseconds(100))
+        }
+        let store: String = configuration.storeDirectory
+        if let obstacle = try StoreMount.obstacle(to: store) {
+            try await serve(WaitingService(obstacle)) { try await StoreMount.wait(for: store, logger) }
+        }
+        if let forked = ForkedMaster(configuration) {
+            logger.critical("\(forked.explanation)")
+            try await serve(forked) { try await forked.waitForChoice() }
         }
         let joiner = ClusterJoiner(
             configuration: configuration, tls: try peerTLS(configuration, identity), group: group, logger: logger)
@@ -331,6 +338,7 @@ package final class MasterNode: Sendable {
             electionMilliseconds: configuration.electionMilliseconds)
         result.cut = configuration.machine.cut
         result.stateBytesMax = HealthWatch.ownQuotaBytes(chosen: configuration.quotaBytes)
+        result.compactsEarly = true
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues
@@ -390,21 +398,6 @@ package final class MasterNode: Sendable {
         return try RESTClient(
             RESTClientConfiguration(servers: ["https://\(name):\(configuration.apiPort)"], tls: tls), group: group,
             logger: logger)
-    }
-
-    static func clientTLS(_ identity: ClusterIdentity, _ certificate: IssuedCertificate) throws -> ClientTLS {
-        try ClientTLS(
-            trustRootsPEM: identity.clusterCA.certificatePEM, identity: try TLSIdentity(certificate))
-    }
-
-    private static func peerTLS(
-        _ configuration: MasterConfiguration, _ identity: ClusterIdentity
-    ) throws -> PeerTLS {
-        let certificate = try identity.peerCertificate(
-            name: configuration.name, addresses: [configuration.advertiseAddress])
-        return PeerTLS(
-            certificatePEM: certificate.certificatePEM, keyPEM: certificate.keyPEM,
-            authorityPEM: identity.storeCA.certificatePEM, rules: configuration.tlsRules)
     }
 
     private static func httpServer(

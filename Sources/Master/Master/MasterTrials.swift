@@ -53,9 +53,15 @@ final class MasterTrials: Sendable {
         return trials
     }
 
-    /// A member without a name was added, and has never started.
+    /// A member without a name was added, and has never started. A voter at the address of a learner is its old ID.
     private var links: [MasterTrial] {
-        replica.status.members.filter { $0.id != replica.configuration.id && !$0.name.isEmpty }.map { member in
+        let members: [ReplicaMember] = replica.status.members
+        let current: [ReplicaMember] = members.filter { member in
+            !members.contains {
+                $0.role == .learner && $0.id != member.id && ($0.host, $0.port) == (member.host, member.port)
+            }
+        }
+        return current.filter { $0.id != replica.configuration.id && !$0.name.isEmpty }.map { member in
             let address: String = "\(member.host.bracketed):\(member.port)"
             let outcome: TrialOutcome =
                 switch replica.metrics.peer(member.id)?.contact ?? .unknown {

@@ -17,6 +17,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case masterOutdated = "master-outdated"
     case masterLearner = "master-learner"
     case masterSafeMode = "master-safe-mode"
+    case masterFilesLost = "master-files-lost"
     case masterDiskSlow = "master-disk-slow"
     case masterDiskLow = "master-disk-low"
     case masterMemoryLow = "master-memory-low"
@@ -36,6 +37,7 @@ package enum FindingName: String, CaseIterable, Sendable {
 
     case storeNearlyFull = "store-nearly-full"
     case storeFull = "store-full"
+    case storeHistoryShort = "store-history-short"
     case storeDamaged = "store-damaged"
     case storeUndecided = "store-undecided"
     case restoredCopy = "restored-copy"
@@ -87,14 +89,14 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .singleMaster, .twoMasters, .mastersDiffer: .masters
         case .plannedWork, .turnOverdue: .turn
         case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
-            .masterSafeMode, .masterReserveLow,
+            .masterSafeMode, .masterReserveLow, .masterFilesLost,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
         case .dailyBackupFailed: .master
         case .loopStuck, .cacheBehind: .loop
         case .volumeLost: .claim
-        case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided, .restoredCopy: .store
+        case .storeNearlyFull, .storeFull, .storeHistoryShort, .storeDamaged, .storeUndecided, .restoredCopy: .store
         case .addressUnheld, .addressSplit: .address
         case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
         case .authorityExpires: .authority
@@ -166,6 +168,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .nodeNotReady, .nodePressure, .nodeSetupDiffers, .cannotFence, .noNodeReady: .seconds(2)
         case .masterReserveLow, .clusterReserveLow, .nodeReserveLow: .seconds(2)
         case .nodePortsClosed, .nodeStartsNoPods, .nodeMissesMaster, .volumeOverSize: .zero
+        case .masterFilesLost: .zero
         // A process needs some time for its first trials, and a joining master for the state.
         case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
         // The first lists of a large cluster take some seconds.

@@ -109,7 +109,7 @@ extension HealthRules {
         guard let vitals = report.vitals, let reason = vitals.unready else { return nil }
         // These have findings of their own, with a better remedy.
         if vitals.isDiskLow || vitals.refusesGrowth || vitals.isUndecided || !vitals.damaged.isEmpty { return nil }
-        if report.isLearner || !report.stalledLoops.isEmpty { return nil }
+        if report.isLearner || !report.stalledLoops.isEmpty || vitals.lostFiles != nil { return nil }
         let others: String = unconnected(report).joined(separator: ", ")
         if !others.isEmpty {
             return Symptom(
@@ -163,7 +163,8 @@ extension HealthRules {
             let text: String = "its disk is nearly full: \(vitals.diskFreeBytes / Self.mebibyte) MiB are free"
             found.append(Symptom(.masterDiskLow, master.name, text, remedy: remedies.freeDisk(of: master.name)))
         }
-        if vitals.syncSeconds >= Self.slowSyncSeconds {
+        if let files = files(of: master, vitals) { found.append(files) }
+        if vitals.syncSeconds >= Self.slowSyncSeconds, vitals.lostFiles == nil {
             let text: String = "its disk is slow or hangs: a sync takes \((vitals.syncSeconds * 10).rounded() / 10) s"
             found.append(Symptom(.masterDiskSlow, master.name, text, remedy: Remedies.mendDisk))
         }
@@ -176,6 +177,20 @@ extension HealthRules {
                     remedy: "give \(master.name) more memory or a higher limit, or \(Remedies.deleteObjects)"))
         }
         return found
+    }
+
+    private func files(of master: MasterEvidence, _ vitals: MasterVitals) -> Symptom? {
+        let log: String = "its log: " + remedies.log(.master, name: master.name)
+        if let lost = vitals.lostFiles {
+            return Symptom(
+                .masterFilesLost, master.name, "its store acknowledges nothing, because \(lost)",
+                remedy: "do not restart it: mount its disk again, or let it write to its data directory; \(log)")
+        }
+        return vitals.restoredFiles.map {
+            Symptom(
+                .masterFilesLost, master.name, "it has written its store again from memory, because \($0)",
+                remedy: "stop whatever changes the store's files; this finding ends after ten minutes; \(log)")
+        }
     }
 
     private func standby(_ master: MasterEvidence, _ trial: MasterTrial) -> Symptom? {
@@ -232,16 +247,24 @@ extension HealthRules {
         let isLarge: Bool = quota > 0 && Double(size) > 0.9 * Double(quota)
         let fullness: String = "the store is nearly full: \(size / Self.mebibyte) of \(quota / Self.mebibyte) MiB"
         let lowDisks: [String] = answers.filter { $0.report.vitals?.isDiskLow == true }.map(\.master.name)
+        let heaviest: MasterOutcomes.HeavyWriter? = all.compactMap(\.outcomes.heavyWriter).max { $0.bytes < $1.bytes }
+        let writer: String = heaviest.map { "; \($0.account) writes most, above all to \($0.object)" } ?? ""
         var found: [Symptom] = []
         if all.contains(where: \.refusesGrowth) {
             let isDisks: Bool = !isLarge && !lowDisks.isEmpty
             let cause: String = isDisks ? "the disks of \(lowDisks.joined(separator: ", ")) are nearly full" : fullness
             found.append(
                 Symptom(
-                    .storeFull, Self.cluster, "writes that need room are refused, because \(cause)",
+                    .storeFull, Self.cluster, "writes that need room are refused, because \(cause)\(writer)",
                     remedy: isDisks ? remedies.freeDisk(of: lowDisks[0]) : Remedies.deleteObjects))
         } else if isLarge {
-            found.append(Symptom(.storeNearlyFull, Self.cluster, fullness, remedy: Remedies.deleteObjects))
+            found.append(Symptom(.storeNearlyFull, Self.cluster, fullness + writer, remedy: Remedies.deleteObjects))
+        } else if all.contains(where: \.isHistoryShort) {
+            found.append(
+                Symptom(
+                    .storeHistoryShort, Self.cluster,
+                    "history outgrows its room and is compacted early, so clients must list again more often\(writer)",
+                    remedy: "slow down or stop that writer, or give the masters more disk space and a higher quota"))
         }
         if all.contains(where: \.isCopy) {
             found.append(

@@ -75,9 +75,14 @@ package struct MasterVitals: Hashable, Sendable {
     package var diskFreeBytes: Int64 = 0
     package var quotaBytes: Int64 = 0
     package var refusesGrowth: Bool = false
+    /// This master has lately compacted history early, because there was too much.
+    package var isHistoryShort: Bool = false
     /// The names of the members whose state is wrong.
     package var damaged: [String] = []
     package var isUndecided: Bool = false
+    /// What has happened to the store's files: while they are lost, and after they were written again.
+    package var lostFiles: String?
+    package var restoredFiles: String?
     /// The cluster was restored beside its original, and has not taken its place.
     package var isCopy: Bool = false
     /// The ID of the store's cluster. Each restore and recovery makes a new one, with higher revisions.
@@ -105,8 +110,10 @@ package struct MasterVitals: Hashable, Sendable {
         diskFreeBytes = tree["diskFreeBytes"]?.int ?? 0
         quotaBytes = tree["quotaBytes"]?.int ?? 0
         refusesGrowth = tree["refusesGrowth"]?.bool ?? false
+        isHistoryShort = tree["isHistoryShort"]?.bool ?? false
         damaged = tree["damaged"]?.elements.compactMap(\.string) ?? []
         isUndecided = tree["isUndecided"]?.bool ?? false
+        (lostFiles, restoredFiles) = (tree["lostFiles"]?.string, tree["restoredFiles"]?.string)
         isCopy = tree["isCopy"]?.bool ?? false
         (cluster, revision) = (tree["cluster"]?.string, tree["revision"]?.int ?? 0)
         memoryRoomBytes = tree["memoryRoomBytes"]?.int
@@ -127,6 +134,9 @@ package struct MasterVitals: Hashable, Sendable {
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
         if !setup.isEmpty { tree["setup"] = JSON(setup) }
+        if isHistoryShort { tree["isHistoryShort"] = true }
+        if let lostFiles { tree["lostFiles"] = .string(lostFiles) }
+        if let restoredFiles { tree["restoredFiles"] = .string(restoredFiles) }
         if isCopy { tree["isCopy"] = true }
         if let cluster { (tree["cluster"], tree["revision"]) = (.string(cluster), .int(revision)) }
         if let unready { tree["unready"] = .string(unready) }

@@ -35,7 +35,27 @@ package struct MasterOutcomes: Hashable, Sendable {
         }
     }
 
+    /// The account that has lately written most through this master, and its most written object.
+    package struct HeavyWriter: Hashable, Sendable {
+        package let account: String
+        package let object: String
+        package let bytes: Int64
+
+        package init(account: String, object: String, bytes: Int64) {
+            (self.account, self.object, self.bytes) = (account, object, bytes)
+        }
+
+        init(_ tree: JSON) {
+            self.init(
+                account: tree["account"]?.string ?? "", object: tree["object"]?.string ?? "",
+                bytes: tree["bytes"]?.int ?? 0)
+        }
+
+        var tree: JSON { ["account": .string(account), "object": .string(object), "bytes": .int(bytes)] }
+    }
+
     package var failedWrites: [FailedWrites] = []
+    package var heavyWriter: HeavyWriter?
     /// Why a waiting pod starts nowhere, if no ordinary pod would.
     package var waitingPod: String?
     /// For each node whose worker takes up no new pods, a sentence with one of them.
@@ -69,6 +89,7 @@ package struct MasterOutcomes: Hashable, Sendable {
 
     init(_ vitals: JSON) {
         failedWrites = (vitals["failedWrites"]?.elements ?? []).map(FailedWrites.init)
+        heavyWriter = vitals["heavyWriter"].map(HeavyWriter.init)
         waitingPod = vitals["waitingPod"]?.string
         stalledNodes = vitals["stalledNodes"]?.stringMap ?? [:]
         returningNodes = vitals["returningNodes"]?.elements.compactMap(\.string) ?? []
@@ -88,6 +109,7 @@ package struct MasterOutcomes: Hashable, Sendable {
 
     func write(into vitals: inout JSON) {
         if !failedWrites.isEmpty { vitals["failedWrites"] = .array(failedWrites.map(\.tree)) }
+        if let heavyWriter { vitals["heavyWriter"] = heavyWriter.tree }
         if let waitingPod { vitals["waitingPod"] = .string(waitingPod) }
         if !stalledNodes.isEmpty { vitals["stalledNodes"] = JSON(stalledNodes) }
         let lists: [(field: String, nodes: [String])] = [

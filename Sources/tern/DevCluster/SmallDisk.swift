@@ -34,7 +34,8 @@ struct SmallDisk {
             """
             mkdir -p "$store"; mountpoint -q "$store" || mount -o loop "$image" "$store"
             rm -rf "$store/filler" "$store/lost+found" "$image.out"; cp -a "$store" "$image.out"; umount "$store"
-            rm -rf "$store"; mv "$image.out" "$store"; sync -f "$store"; rm -f "$image" "$image.new"; sync -f "$store"
+            rm -rf "$store" "$store.mount"; mv "$image.out" "$store"; sync -f "$store"
+            rm -f "$image" "$image.new"; sync -f "$store"
             """)
     }
 

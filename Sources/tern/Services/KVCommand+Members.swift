@@ -25,6 +25,7 @@ extension KVCommand {
             throw ValidationError("--initial-cluster does not name the witness \(initialWitness ?? "")")
         }
         let directory = dataDir ?? "\(name).tern"
+        try await StoreMount.wait(for: directory, logger)
         try Files.makeDirectory(directory, mode: 0o700)
         let ids = try ClusterIDs(
             token: initialClusterToken, members: members.map { ($0.name, $0.host, $0.port) }, witness: initialWitness,

@@ -85,7 +85,8 @@ package struct MasterCommand: AsyncParsableCommand {
     @Option(
         help: """
             Refuse all writes but deletions when the objects exceed this many bytes; the smallest value of all masters \
-            counts. [default: a quarter of the memory beyond 64 MiB, from 16 MiB to 2 GiB]
+            counts. [default: a quarter of the memory beyond 64 MiB, at most a tenth of the disk beyond 256 MiB, from \
+            16 MiB to 2 GiB]
             """)
     var quotaBackendBytes: Int64?
     @Option(help: "An AdmissionConfiguration as kube-apiserver reads it, for Pod Security and EventRateLimit.")

@@ -100,11 +100,12 @@ package struct SnapshotWriter {
     }
 
     /// Raises `base` to where this member's history begins. A member that caught up from a snapshot lacks older
-    /// history.
+    /// history, and one with a full disk may lack a part of it.
     private mutating func findBase() throws {
         // Changes up to this revision are only on disk; later ones are in memory.
         let floor = export.snapshot.windowFloor
         guard base < floor else { return }
+        guard export.waitForHistory() else { return base = floor }
         let first = try export.history(after: base, through: floor).first?.revision
         if first != base.next { base = first.map { Revision($0.rawValue - 1) } ?? floor }
     }
@@ -118,7 +119,7 @@ package struct SnapshotWriter {
             let items = try export.history(after: lastRead, through: floor)
             guard let first = items.first, first.revision == lastRead.next, let last = items.last,
                 last.revision.rawValue - lastRead.rawValue == Int64(items.count)
-            else { throw BoltError("revision \(lastRead.next) is compacted, or not written yet") }
+            else { throw BoltError("revision \(lastRead.next) was compacted for lack of disk space") }
             guard isWanted() else { throw SnapshotCancelled() }
             for item in items { try item.forEach { try body(item.revision, $0, $1) } }
             lastRead = last.revision

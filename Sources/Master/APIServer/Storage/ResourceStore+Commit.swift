@@ -93,6 +93,7 @@ extension ResourceStore {
         guard let result = try await propose(txn, charge, call.fence) else { return nil }
         if result.succeeded {
             attempts.turn.win(txn)
+            outcomes.count(txn, of: call)
             call.consultation.times.commit(result.revision)
             return result.revision
         }

@@ -1,6 +1,7 @@
-// Keeps a server's `WriteFailures`, and knows the writes that are under way.
+// Keeps a server's `WriteFailures` and `HeavyWriters`, and knows the writes that are under way.
 import API
 import Access
+import KVCore
 import Objects
 import Synchronization
 import System
@@ -25,6 +26,7 @@ package final class WriteOutcomes: Sendable {
 
     private struct State {
         var failures: WriteFailures = WriteFailures()
+        var writers: HeavyWriters = HeavyWriters()
         var open: [UInt64: Write] = [:]
         var lastNumber: UInt64 = 0
     }
@@ -58,6 +60,22 @@ package final class WriteOutcomes: Sendable {
             if case .done = ending, state.failures.isEmpty, now - write.began < WriteFailures.slow { return }
             state.failures.record(write.kind, ending, began: write.began, now: now)
         }
+    }
+
+    /// Counts the values that a committed transaction has written.
+    func count(_ txn: Txn, of call: WriteCall) {
+        let bytes: Int = txn.success.reduce(0) { sum, operation in
+            if case .put(let put) = operation { sum + put.value.count } else { sum }
+        }
+        func writer() -> HeavyWriters.Writer {
+            let name: String = call.namespace.map { "\($0)/\(call.name)" } ?? call.name
+            return HeavyWriters.Writer(account: call.attributes.user.name, object: "\(call.gvr.groupResource) \(name)")
+        }
+        state.withLock { $0.writers.record(bytes: bytes, now: Self.now, by: writer()) }
+    }
+
+    package var heaviestWriter: (writer: HeavyWriters.Writer, bytes: Int)? {
+        state.withLock { $0.writers }.heaviest(now: Self.now)
     }
 
     /// Counts a request that has failed before it reached a handler, if it is a write.

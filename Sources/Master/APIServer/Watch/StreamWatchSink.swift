@@ -7,7 +7,25 @@ import Synchronization
 
 final class StreamWatchSink: WatchSink {
     static let backlogEventsMax = 16_384
+    /// Counts the objects as JSON text.
+    private static let backlogBytesMax: Int = 128 << 20
 
+    /// Tracks the size of the stream's buffer, which reports only how many events it holds.
+    private struct Backlog {
+        /// The size of all objects that were delivered.
+        var totalBytes: Int = 0
+        /// For each event in the buffer, `totalBytes` when it was added.
+        var totals: ArraySlice<Int> = []
+
+        /// Records an event after which the buffer has `count`. Returns the size of those behind the first.
+        mutating func add(count: Int) -> Int {
+            totals.append(totalBytes)
+            totals.removeFirst(max(0, totals.count - count))
+            return totalBytes - (totals.first ?? totalBytes)
+        }
+    }
+
+    private let backlog: Mutex<Backlog> = Mutex(Backlog())
     private let resource: ResourceSchema
     /// See `ListOptions.isMetadataOnly`.
     private let isMetadataOnly: Bool
@@ -39,11 +57,19 @@ final class StreamWatchSink: WatchSink {
         }
     }
 
-    private func tree(of object: FeedObject) -> JSON { isMetadataOnly ? object.metadataTree : object.tree(resource) }
+    private func tree(of object: FeedObject) -> JSON {
+        let bytes: Int = isMetadataOnly ? object.stored.metadataBytes.count : object.stored.textBytes
+        backlog.withLock { $0.totalBytes += bytes }
+        return isMetadataOnly ? object.metadataTree : object.tree(resource)
+    }
 
     func yield(_ event: WatchEvent) -> Bool {
         switch continuation.yield(event) {
-        case .enqueued: return true
+        case .enqueued(let remaining):
+            if backlog.withLock({ $0.add(count: Self.backlogEventsMax - remaining) }) <= Self.backlogBytesMax {
+                return true
+            }
+            fallthrough
         case .dropped:
             continuation.finish(throwing: Status.expired("the watcher fell too far behind; list again"))
             return false

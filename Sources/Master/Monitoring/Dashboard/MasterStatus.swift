@@ -14,6 +14,12 @@ package enum MasterStatus {
                 "role": .string($0.role.rawValue), "isLeader": .bool($0.isLeader)
             ]
         }
+        let transfers: [JSON] = status.transfers.map { transfer in
+            [
+                "name": .string(status.members.first { $0.id == transfer.peer }?.name ?? ""),
+                "bytes": .int(Int64(transfer.bytes)), "totalBytes": .int(Int64(transfer.totalBytes))
+            ]
+        }
         return [
             "name": .string(status.name), "role": .string(status.role.rawValue),
             "leader": status.leaderName.map { .string($0) } ?? .null,
@@ -24,7 +30,7 @@ package enum MasterStatus {
             "compactRevision": .int(status.compactRevision.rawValue), "isBehind": .bool(status.isBehind),
             "keys": .int(Int64(status.keyCount)), "stateBytes": .int(Int64(status.stateBytes)),
             "logBytes": .int(Int64(status.logBytes)), "entryVersion": .int(Int64(status.entryVersion)),
-            "members": .array(members)
+            "members": .array(members), "transfers": .array(transfers)
         ]
     }
 }

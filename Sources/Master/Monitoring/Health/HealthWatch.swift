@@ -36,6 +36,8 @@ package final class HealthWatch: Sendable {
         var isMissedByAll: Bool = false
         var kubelets: KubeletRota = KubeletRota()
         var memoryRoomBytes: Int64?
+        /// `StoreQuota.ownBytes` as of the last round.
+        var ownQuotaBytes: Int64?
         var accepted: (revision: Revision, findings: AcceptedFindings)?
         /// The last verdict that was shown, and what it was made from.
         var shown: (findings: Verdict, accepted: AcceptedFindings, verdict: Verdict)?
@@ -53,6 +55,7 @@ package final class HealthWatch: Sendable {
         /// Since when this master has served without a gap.
         var servingSince: Duration = HealthWatch.now.steady
         var quota: StoreQuota
+        var quotaFloor: QuotaFloor
         let onChange: @Sendable (Verdict) -> Void
     }
 
@@ -77,7 +80,7 @@ package final class HealthWatch: Sendable {
     ) throws {
         (self.replica, self.peers, self.logger) = (replica, peers, logger)
         quotaFile = QuotaFile(path: "\(configuration.dataDirectory)/quotas.json", logger: logger)
-        var quota = StoreQuota(chosenBytes: Int64(replica.configuration.stateBytesMax), memoryBytes: nil)
+        var quota: StoreQuota = Self.ownQuota(chosen: configuration.quotaBytes)
         quota.hear(quotaFile.read())
         self.quota = quota
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
@@ -90,10 +93,12 @@ package final class HealthWatch: Sendable {
     }
 
     /// The size of the state that this master could hold, unless the operator has chosen one.
-    package static func ownQuotaBytes(chosen: Int64?) -> Int {
+    package static func ownQuotaBytes(chosen: Int64?) -> Int { Int(ownQuota(chosen: chosen).ownBytes) }
+
+    private static func ownQuota(chosen: Int64?) -> StoreQuota {
         let groups: [String] = MemoryRoom.groups(kernelFile("/proc/self/cgroup") ?? "")
         let memory: Int64? = MemoryRoom.capacity(groups: groups, read: kernelFile)
-        return Int(StoreQuota(chosenBytes: chosen, memoryBytes: memory).ownBytes)
+        return StoreQuota(chosenBytes: chosen, memoryBytes: memory)
     }
 
     private static var now: HealthTime {
@@ -151,8 +156,16 @@ package final class HealthWatch: Sendable {
         (vitals.isInSafeMode, vitals.authorityEnd, vitals.accepted) = (isInSafeMode, authorityEnd, accepted)
         (vitals.syncSeconds, vitals.isDiskLow) = (status.syncSeconds, status.isDiskLow)
         vitals.setup = setup
+        if let files = status.fileFinding {
+            if files.isRestored {
+                vitals.restoredFiles = "\(files.trouble)"
+            } else {
+                vitals.lostFiles = "\(files.trouble)"
+            }
+        }
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
-        vitals.quotaBytes = Int64(replica.configuration.stateBytesMax)
+        vitals.quotaBytes = state.withLock { $0.ownQuotaBytes } ?? quota.ownBytes
+        vitals.isHistoryShort = status.isHistoryShort
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
         (vitals.cluster, vitals.revision) = ("\(replica.configuration.clusterID)", status.revision.rawValue)
         vitals.isCopy = replica.view().get(Key(OriginalCluster.key)) != nil
@@ -191,7 +204,8 @@ package final class HealthWatch: Sendable {
         state.withLock { $0.outcomes = outcomes }
         replica.limitState(toBytes: Int(quota.bytes))
         task.begin { [self] in
-            var memory = Memory(quota: quota, onChange: onChange)
+            let floor = QuotaFloor(storeDirectory: replica.configuration.dataDirectory, logger: logger)
+            var memory = Memory(quota: quota, quotaFloor: floor, onChange: onChange)
             while !Task.isCancelled {
                 var look: ContinuousClock.Instant = .now
                 let due: ContinuousClock.Instant = await round(&memory, status)
@@ -226,7 +240,7 @@ package final class HealthWatch: Sendable {
         let unreached: [String] = memory.silent.filter { ports[$0] != .open }.sorted()
         let room: Int64? = MemoryRoom.bytes(groups: cgroups, read: Self.kernelFile)
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
-        if !members.isEmpty { followQuota(of: members.filter { $0.id != status.id }, answers, &memory.quota) }
+        if !members.isEmpty { followQuota(of: members.filter { $0.id != status.id }, answers, status, &memory) }
         memory.nodes.update(from: replica.view())
         state.withLock { $0.outcomes }?.round { status.hasJoined && lag(status) == nil ? memory.nodes.occupied : nil }
         answers[status.name] = ownStatus()
@@ -255,9 +269,19 @@ package final class HealthWatch: Sendable {
         return judgement?.isWaiting == false && memory.silent.isEmpty && !isUnsettled ? .now + Self.quietPause : .now
     }
 
-    /// Gives the store the smallest quota of all masters.
-    private func followQuota(of others: [ReplicaMember], _ answers: [String: JSON], _ quota: inout StoreQuota) {
-        let before: StoreQuota = quota
+    /// Gives the store the smallest quota of all masters. This one's disk counts once it has the cluster's state.
+    private func followQuota(
+        of others: [ReplicaMember], _ answers: [String: JSON], _ status: ReplicaStatus, _ memory: inout Memory
+    ) {
+        let before: StoreQuota = memory.quota
+        var quota: StoreQuota = before
+        defer { memory.quota = quota }
+        if status.hasJoined, lag(status) == nil, status.diskTotalBytes > 0 {
+            quota.fit(
+                diskQuotaBytes: Int64(SpaceBudget.quotaBytes(forDisk: status.diskTotalBytes)),
+                floorBytes: memory.quotaFloor.bytes(stateBytes: status.stateBytes))
+            state.withLock { $0.ownQuotaBytes = quota.ownBytes }
+        }
         let told: [(String, Int64?)] = others.map { member in
             (member.name, answers[member.name]?[MasterVitals.field].map { MasterVitals($0).quotaBytes })
         }

@@ -78,6 +78,9 @@ package final class OutcomeWatch: Sendable {
                 resource: kind.resource, kind: kind.description, cause: streak.cause, count: streak.count,
                 firstAge: (now - streak.began) / .seconds(1), lastAge: (now - streak.ended) / .seconds(1))
         }
+        outcomes.heavyWriter = server.objects.outcomes.heaviestWriter.map { writer, bytes in
+            MasterOutcomes.HeavyWriter(account: writer.account, object: writer.object, bytes: Int64(bytes))
+        }
         outcomes.missedNodes = Array(controllers.missedNodes.prefix(Self.itemsMax))
         (outcomes.lowReserves, outcomes.lowRanges) = reserves.low
         outcomes.reserves = reserves.readings

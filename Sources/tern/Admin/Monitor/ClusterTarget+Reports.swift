@@ -25,10 +25,23 @@ extension ClusterTarget {
         for field in ["verdict", "findings"] { tree[field] = verdict.tree[field] }
         let lines =
             ["leader \(standing.leader ?? "none"), term \(standing.term)"] + table(standing).lines
+            + Self.transferLines(standing.leadingStatus)
             + ["", "verdict: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)"]
         var report = CommandReport(lines: lines, tree, status: works ? .success : .failure)
         report.highlight = verdict.level.highlight
         return report
+    }
+
+    /// The progress of the snapshots that the leader sends, from its answer to `/tern/status`.
+    static func transferLines(_ status: JSON?) -> [String] {
+        (status?["transfers"]?.elements ?? []).map { transfer in
+            let name: String = transfer["name"]?.string ?? "",
+                total: Double = max(1, transfer["totalBytes"]?.double ?? 0)
+            let bytes: Double = min(total, max(0, transfer["bytes"]?.double ?? 0))
+            let size: Double = (total / Double(1 << 20) * 10).rounded() / 10
+            let percent: Int = Int(100 * (bytes / total))
+            return "\(name.isEmpty ? "a new master" : name) receives the state: \(percent) % of \(size) MiB"
+        }
     }
 
     /// Whether a host of the development cluster runs; nil elsewhere, where only an answer shows that.

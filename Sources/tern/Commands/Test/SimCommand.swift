@@ -9,7 +9,7 @@ import System
 struct SimCommand: ServingCommand {
     /// The mixes of faults that the store's simulator knows.
     enum Weather: String, ExpressibleByArgument {
-        case mixed, storm, fog, rot, siege, busy, crawl
+        case mixed, storm, fog, rot, siege, busy, crawl, full
     }
 
     private static let stepsDefault: Int = 8_000
@@ -25,7 +25,8 @@ struct SimCommand: ServingCommand {
         help: """
             Which faults to simulate. mixed: all kinds. storm: faults on each new leader. fog: network delays longer \
             than an election. rot: damaged logs and databases. siege: the leader is cut off while it serves lease \
-            reads. busy: no faults, on an overloaded machine. crawl: slow and hung disks, long links.
+            reads. busy: no faults, on an overloaded machine. crawl: slow and hung disks, long links. \
+            full: large values on small disks.
             """)
     var weather = Weather.mixed
     @Flag(help: "Print every message of a run that violates an invariant.")

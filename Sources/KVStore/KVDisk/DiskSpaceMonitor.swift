@@ -1,6 +1,6 @@
-// Decides whether the data disk is low on space. The state database never shrinks, so the free space inside the
-// database counts as free too. That space counts only up to half of the threshold, because the Raft log cannot use it.
-// To avoid flapping, a low disk counts as normal again only at 25 % above the threshold.
+// Decides whether the data disk is low on space. Free pages inside the database count as free, and changes that the
+// database has yet to store count as used. To avoid flapping, a low disk counts as normal again only at 25 % above the
+// threshold.
 import Glibc
 
 /// The space of a file system.
@@ -29,9 +29,15 @@ package struct DiskSpaceMonitor: Sendable {
     /// The default threshold is 5 % of the file system (1 / `defaultDivisor`), but at most this many bytes.
     static let bytesMinDefault = 256 << 20
     private static let defaultDivisor = 20
+    /// Larger sizes count as this, so that no sum overflows.
+    private static let bytesMax: Int = 1 << 60
     /// The configured threshold in bytes. 0 selects the default; a negative value disables the check.
-    let configuredBytes: Int
+    package let configuredBytes: Int
     package private(set) var isLow = false
+    /// The disk is low, or would be without the free pages of the database, which the Raft log cannot use.
+    package private(set) var isTight: Bool = false
+    /// How much more may be used while the disk counts as normal; negative if it is too full for that.
+    package private(set) var roomBytes: Int = 0
 
     package init(_ configuredBytes: Int) { self.configuredBytes = configuredBytes }
 
@@ -42,14 +48,15 @@ package struct DiskSpaceMonitor: Sendable {
     }
 
     /// Records a measurement and returns whether `isLow` changed. `reusableBytes` is the free space inside the
-    /// database.
-    package mutating func update(_ space: DiskSpace, reusableBytes: Int) -> Bool {
-        let threshold = bytesMin(of: space)
-        let countedReusable = min(max(0, reusableBytes), threshold / 2)
-        let (available, didOverflow) = space.freeBytes.addingReportingOverflow(countedReusable)
-        let wasLow = isLow
-        let requiredBytes = wasLow ? threshold &+ threshold / 4 : threshold
-        isLow = !didOverflow && threshold > 0 && available < requiredBytes
+    /// database, and `unwrittenBytes` the size of the changes that it lacks.
+    package mutating func update(_ space: DiskSpace, reusableBytes: Int, unwrittenBytes: Int = 0) -> Bool {
+        func bounded(_ bytes: Int) -> Int { min(max(0, bytes), Self.bytesMax) }
+        let threshold: Int = min(bytesMin(of: space), 4 * Self.bytesMax), normal: Int = threshold + threshold / 4
+        let available: Int = bounded(space.freeBytes) + bounded(reusableBytes) - bounded(unwrittenBytes)
+        let wasLow: Bool = isLow
+        isLow = threshold > 0 && available < (wasLow ? normal : threshold)
+        isTight = isLow || space.freeBytes < threshold
+        roomBytes = available - normal
         return isLow != wasLow
     }
 }
