@@ -252,6 +252,8 @@ extension World {
         guard let leader, hosts[leader].pausedUntil <= now, let raft = hosts[leader].life?.raft,
             !raft.configuration.isJoint, raft.configurationIndex <= raft.commitIndex
         else { return operateLater(position) }
+        // A host whose directory is only missing comes back with it, so it is not replaced.
+        guard !host.isUnmounted else { return nil }
         let members = raft.configuration
         if host.isRefused, !members.contains(host.id) {
             report.count(.replacedMembers)
