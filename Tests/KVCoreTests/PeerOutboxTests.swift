@@ -78,6 +78,25 @@ private struct Pair {
     #expect(pair.outbox.window.bytes >= 1 << 20)
 }
 
+@Test(arguments: [1, 60, 61, 120, 121] as [Int64])
+func `the window fills a slow link of any length`(roundTrip: Int64) throws {
+    let (bytes, bytesPerMillisecond): (Int, Int) = (1_000_000, 250)
+    var pair = try Pair()
+    var onTheirWay: [(fragment: [UInt8], confirmedAt: Int64)] = [], freeAt: Int64 = 0
+    try pair.send(append(1, bytes: bytes))
+    while pair.arrived.isEmpty {
+        while let fragment = pair.outbox.nextFragment(now: pair.now) {
+            freeAt = max(freeAt, pair.now) + Int64(fragment.count / bytesPerMillisecond)
+            onTheirWay.append((fragment, freeAt + roundTrip))
+        }
+        let next = onTheirWay.removeFirst()
+        pair.now = next.confirmedAt
+        try pair.deliver(next.fragment)
+        try pair.confirm()
+    }
+    #expect(pair.now <= Int64(bytes / bytesPerMillisecond) + 12 * roundTrip)
+}
+
 @Test func `the bytes that wait for a peer have a limit`() throws {
     var pair = try Pair()
     let chunk = PeerMessage.snapshotChunk(

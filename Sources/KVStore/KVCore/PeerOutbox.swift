@@ -88,8 +88,10 @@ package struct PeerOutbox: Sendable {
         let other: Int = (lastLane + 1) % lanes.count
         let lane: Int = lanes[other].isEmpty ? lastLane : other, first: Int = lanes[lane].startIndex
         let message: Waiting = lanes[lane][first]
-        let size: Int = min(window.fragmentBytes, message.bytes.count - message.sentBytes)
-        guard bytesInFlight + size <= window.bytes else { return nil }
+        let wanted: Int = min(window.fragmentBytes, message.bytes.count - message.sentBytes)
+        // The window grows only as far as it is used, so a shorter fragment fills its rest.
+        let size: Int = min(wanted, window.bytes - bytesInFlight)
+        guard size >= min(wanted, window.fragmentBytes / 2) else { return nil }
         let isLast: Bool = message.sentBytes + size == message.bytes.count
         lanes[lane][first].sentBytes += size
         if isLast {
