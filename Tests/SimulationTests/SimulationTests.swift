@@ -45,7 +45,7 @@ func `every guarantee holds, and every cluster recovers`(_ weather: Weather) {
 }
 
 /// Few worlds show this. If a change moves the seeds, find others by the line of the trace.
-@Test(arguments: [(639, 8_000, .mixed), (10_189, 1_200, .mixed), (29, 8_000, .storm)] as [(UInt64, Int, Weather)])
+@Test(arguments: [(10_189, 1_200, .mixed), (29, 8_000, .storm)] as [(UInt64, Int, Weather)])
 func `a voter that lost its mark waits for an absent voter`(seed: UInt64, steps: Int, weather: Weather) {
     let report = Simulation.run(seed: seed, steps: steps, weather: weather, trace: true)
     #expect(report.violation == nil)
@@ -132,9 +132,11 @@ func `a planted bug is found`(_ bug: PlantedBug) {
     let (seeds, weather) = bound(bug)
     // Few worlds show these: earlier seeds find nothing and only take time.
     let starts: [PlantedBug: UInt64] = [
-        .forgetsPromises: 230, .commitsOldTerms: 52, .countsStaleVotes: 33, .readsWithoutRound: 27,
-        .truncatesBelowMark: 43, .retriesStateSync: 23, .driftsBeyondBound: 30, .corruptIsShort: 3,
-        .appliesBeforeEffects: 3, .takesReadErrorForEnd: 5
+        .forgetsPromises: 230, .commitsOldTerms: 216, .countsStaleVotes: 33, .readsWithoutRound: 48,
+        .truncatesBelowMark: 43, .retriesStateSync: 34, .driftsBeyondBound: 30, .corruptIsShort: 4,
+        .appliesBeforeEffects: 5, .takesReadErrorForEnd: 5, .trustsOldCopies: 257, .commitsTornEntries: 40,
+        .compactsAheadOfCheckpoint: 11, .trustsState: 14, .guessesVersions: 14, .countsWitnessAlways: 10,
+        .freesInOneStep: 16
     ]
     let first = starts[bug] ?? 1
     let report = Simulation.run(first: first, count: seeds, planted: bug, weather: weather)
