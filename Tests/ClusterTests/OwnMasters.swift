@@ -17,10 +17,16 @@ final class OwnMasters: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
 
     /// Starts them all; returns when each takes requests.
-    init(_ count: Int, adjust: (inout MasterConfiguration) -> Void = { _ in }) async throws {
+    init(
+        _ count: Int, authority: CertificateAuthority? = nil, adjust: (inout MasterConfiguration) -> Void = { _ in }
+    ) async throws {
         let directory = Shell.temporaryDirectory()
         let members = (1...count).map { InitialMember(name: "m\($0)", host: "127.0.0.1", port: FreePort.take()) }
         try Files.makeDirectory("\(directory)/pki", mode: 0o700)
+        if let authority {
+            try PrivateFile.write(authority.certificatePEM, to: "\(directory)/pki/ca.crt")
+            try PrivateFile.write(authority.keyPEM, to: "\(directory)/pki/ca.key")
+        }
         identity = try ClusterIdentity(directory: "\(directory)/pki")
         var ports: [Int] = []
         var masters: [MasterNode] = []

@@ -72,6 +72,8 @@ package struct MasterConfiguration: Sendable {
     package var eventSeconds: Int64 = 3600
     /// The longest validity of a certificate that is issued for a CertificateSigningRequest.
     package var signingSecondsMax: Int64 = 365 * 86_400
+    /// For how many days after the end of its certificate a node returns without an approval; nil for no limit.
+    package var nodeReturnDays: UInt16?
     package var nodeLifecycle = NodeLifecycleOptions()
     package var controllers = ControllerSettings()
     package var scheduler = SchedulerConfiguration()

@@ -78,6 +78,12 @@ package struct MasterCommand: AsyncParsableCommand {
             replica is replaced earlier. [default: 300]
             """)
     var defaultUnreachableTolerationSeconds: Int64?
+    @Option(
+        help: """
+            A worker whose certificate expired more than so many days ago returns only with an administrator's \
+            approval. [default: no limit; 'tern init' writes 30]
+            """)
+    var nodeReturnDays: UInt16?
     @Option(help: "Milliseconds between the leader's heartbeats; the same on every master. [default: 50]")
     var heartbeatInterval: Int?
     @Option(help: "Milliseconds without a heartbeat before an election; the same on every master. [default: 150]")
@@ -229,6 +235,7 @@ package struct MasterCommand: AsyncParsableCommand {
         configuration.notReadyTolerationSeconds = defaultNotReadyTolerationSeconds
         configuration.unreachableTolerationSeconds = defaultUnreachableTolerationSeconds
         (configuration.heartbeatMilliseconds, configuration.electionMilliseconds) = (heartbeatInterval, electionTimeout)
+        configuration.nodeReturnDays = nodeReturnDays
         configuration.quotaBytes = quotaBackendBytes
         configuration.stop = stop.settings
         configuration.podSecurity = try podSecurity()

@@ -9,13 +9,19 @@ package struct ReturningNodes: Sendable {
     package static let certificateBytesMax: Int = 16 << 10
     /// The time within which a new leader hears from every living node.
     private static let heartbeatWait: Duration = .seconds(8)
+    /// Its value is the day of the approval. No node may set a label with this prefix.
+    private static let approvalLabel: String = "node-restriction.kubernetes.io/may-return"
+    private static let daySeconds: Int64 = 86_400
 
     let authority: CertificateAuthority
+    /// For how many days after its end a certificate is prolonged without an approval; nil for no limit.
+    let daysMax: UInt16?
     package let client: any ObjectClient
     package let logger: Logger
 
-    package init(authority: CertificateAuthority, client: any ObjectClient, logger: Logger) {
+    package init(authority: CertificateAuthority, daysMax: UInt16?, client: any ObjectClient, logger: Logger) {
         self.authority = authority
+        self.daysMax = daysMax
         self.client = client
         self.logger = logger
     }
@@ -33,9 +39,10 @@ package struct ReturningNodes: Sendable {
             throw Self.refusal("this is no expired certificate of a node")
         }
         let name: String = String(old.commonName.dropFirst(Self.prefix.count))
+        let node: JSON
         let lease: JSON
         do {
-            _ = try await client.get(.nodes, namespace: nil, name: name)
+            node = try await client.get(.nodes, namespace: nil, name: name)
             lease = try await client.get(.leases, namespace: "kube-node-lease", name: name)
         } catch { throw error.isNotFound ? Self.refusal("the Node \(name) or its Lease was deleted") : error }
         guard let heard = try await lastReport(of: name, lease, heartbeats), Double(old.notBefore) <= heard,
@@ -43,8 +50,21 @@ package struct ReturningNodes: Sendable {
         else {
             throw Self.refusal("the node \(name) has last reported with another certificate")
         }
+        try requireApproval(of: node, expiredAt: old.notAfter, now: now)
         logger.notice("a node returns with an expired certificate", metadata: ["node": "\(name)"])
         do { return try authority.prolong(old, until: now + 86_400) } catch { throw Status.internalError("\(error)") }
+    }
+
+    /// An approval holds on its day and the next one, so that a forgotten label admits nobody later. The code is not
+    /// 403, after which a worker advises a new join.
+    private func requireApproval(of node: JSON, expiredAt: Int64, now: Int64) throws(StatusError) {
+        guard let daysMax, now - expiredAt > Int64(daysMax) * Self.daySeconds else { return }
+        let days: [String] = [now, now - Self.daySeconds].map { String(Timestamp.text(Double($0)).prefix(10)) }
+        if let approved = node.labels[Self.approvalLabel], days.contains(approved) { return }
+        throw Status.failure(
+            "Unauthorized",
+            "the certificate of \(node.name) expired more than \(daysMax) days ago, so an administrator must approve "
+                + "its return: kubectl label --overwrite node \(node.name) \(Self.approvalLabel)=\(days[0])", code: 401)
     }
 
     /// The time of the node's last sign of life. Its Lease is stored only once a minute, so the leader is asked too.
