@@ -113,6 +113,8 @@ import Testing
         #expect(settings.masterFlags.suffix(3) == settings.workerFlags.suffix(3))
         (settings.networkPolicy, settings.proxy) = ("false", "false")
         #expect(settings.workerFlags.contains("--no-network-policy") && settings.workerFlags.contains("--no-proxy"))
+        settings.shieldsPods = "true"
+        #expect(settings.workerFlags.last == "--shield-pods" && settings.masterFlags.last == "--shield-pods")
         #expect(ClusterSettings(settings.tree) == settings)
         #expect(ClusterSettings(["flags": 3, "masters": "x"]) == ClusterSettings())
     }

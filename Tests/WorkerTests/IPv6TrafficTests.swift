@@ -178,7 +178,7 @@ struct IPv6TrafficTests {
 
     @Test func `the world sees the node's address, pods see each other's`() throws {
         let ranges = [Sample.pods, Sample.podsV6].compactMap { CIDR($0) }
-        try node.inside { try NFTables().run(ranges.map(NetworkAgent.masqueradeScript).joined()) }
+        try node.inside { try NFTables().run(ranges.map { NetworkAgent.masqueradeScript($0) }.joined()) }
         let servers = [
             try node.serve(.outside, "::", 80, as: "far"), try node.serve(.pod(two), "::", 80, as: "near")
         ]

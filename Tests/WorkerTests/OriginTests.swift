@@ -81,6 +81,40 @@ struct OriginTests {
         withExtendedLifetime(server) {}
     }
 
+    @Test(arguments: [("10.244.0.0/16", "10.244.1.2"), ("fd00:10:244::/56", "fd00:10:244:1::2")])
+    func `a neighbour reaches a shielded pod only through a translated port or the tunnel`(
+        _ range: String, _ pod: String
+    ) throws {
+        let pods: CIDR = try #require(CIDR(range))
+        let isV6: Bool = pods.family == .v6
+        let (own, outside) = isV6 ? (TestNode.addressV6, TestNode.outsideV6) : (TestNode.address, TestNode.outside)
+        let servers = [
+            try node.serve(.pod(one), pod, 80, as: "one"), try node.serve(.outside, outside, 80, as: "outside")
+        ]
+        let hostPort: String = """
+            table \(isV6 ? "ip6" : "ip") port {
+              chain translate { type nat hook prerouting priority -110; tcp dport 30080 dnat to \(isV6 ? "[\(pod)]" : pod):80; }
+            }
+
+            """
+        try node.inside { try NFTables().run(hostPort + NetworkAgent.masqueradeScript(pods)) }
+        try #require(try node.ask(.outside, pod, 80) != nil)
+        try node.inside { try NFTables().run(NetworkAgent.masqueradeScript(pods, isShielded: true)) }
+        #expect(try node.ask(.outside, pod, 80) == nil && node.ask(.outside, pod, 80, udp: true) == nil)
+        #expect(try node.ask(.outside, own, 30080) != nil)
+        #expect(try node.ask(.node, pod, 80) != nil && node.ask(.pod(two), pod, 80) != nil)
+        #expect(try node.ask(.pod(one), outside, 80) != nil)
+        // The rule knows the tunnel by the name of its device.
+        try node.inside {
+            try writeKernelSetting("net/ipv6/conf/eth0/keep_addr_on_down", "1")
+            for words in [["eth0", "down"], ["eth0", "name", Overlay.device], [Overlay.device, "up"]] {
+                try Subprocess.run(["ip", "link", "set"] + words)
+            }
+        }
+        #expect(try (1...10).contains { _ in try node.ask(.outside, pod, 80) != nil })
+        withExtendedLifetime(servers) {}
+    }
+
     @Test(arguments: [(TestNode.address, TestNode.outside), (TestNode.addressV6, TestNode.outsideV6)])
     func `the tunnel's port takes packets of nodes only`(_ own: String, _ other: String) throws {
         let peer = try #require(IPAddress(other))

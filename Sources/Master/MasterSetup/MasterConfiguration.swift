@@ -63,6 +63,8 @@ package struct MasterConfiguration: Sendable {
     package var hasProxy = true
     /// Passed to joining workers: whether they encrypt the pods' traffic.
     package var encryptsPodTraffic: Bool = false
+    /// Passed to joining workers: whether they drop packets that other machines route to the pods.
+    package var shieldsPods: Bool = false
     /// Whether containers get the runtime's seccomp profile unless they name one. Passed to workers that join.
     package var hasSeccompDefault = false
     /// The limit on the processes of one pod; -1 for no limit. Passed to workers that join.
@@ -151,6 +153,7 @@ package struct MasterConfiguration: Sendable {
         if etcdPort != 0 { settings.storePort = "\(etcdPort)" }
         settings.networkPolicy = "\(enforcesNetworkPolicies)"
         settings.encryptsPodTraffic = "\(encryptsPodTraffic)"
+        settings.shieldsPods = "\(shieldsPods)"
         settings.proxy = "\(hasProxy)"
         settings.seccompDefault = "\(hasSeccompDefault)"
         settings.podProcessesMax = "\(podProcessesMax)"

@@ -252,6 +252,7 @@ package struct WorkerCommand: AsyncParsableCommand {
         }
         configuration.overlay = try podNetwork.backend()
         configuration.encryptsPodTraffic = podNetwork.encryptPodTraffic
+        configuration.shieldsPods = podNetwork.shieldPods
         configuration.enforcesPolicies = podNetwork.networkPolicy
         configuration.proxiesServices = podNetwork.proxy
         if let overlayVni = net.overlayVni, OverlayPeer.tunnelNumber("\(overlayVni)") == nil {

@@ -26,6 +26,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var seccompDefault = "false"
     /// A switch too.
     package var encryptsPodTraffic: String = "false"
+    /// A switch too.
+    package var shieldsPods: String = "false"
     package var podProcessesMax = "-1"
     /// The service account settings: comma-separated lists and a URL. Empty values select the defaults.
     package var serviceAccountIssuer = ""
@@ -55,16 +57,17 @@ package struct ClusterSettings: Hashable, Sendable {
         ("service-account-issuer", \.serviceAccountIssuer), ("api-audiences", \.apiAudiences),
         ("service-account-jwks-uri", \.jwksURI), ("service-account-extend-token-expiration", \.extendsTokens),
         ("cloud-provider", \.cloudProvider), ("load-balancer-addresses", \.loadBalancerAddresses),
-        ("store-port", \.storePort), (MachineConfig.encryptionFlag, \.encryptsPodTraffic)
+        ("store-port", \.storePort), (MachineConfig.encryptionFlag, \.encryptsPodTraffic),
+        ("shield-pods", \.shieldsPods)
     ]
     private static let workerFlagNames: Set<String> = [
         "service-address", "cluster-dns", "cluster-domain", "cluster-cidr", "overlay", "network-policy", "proxy",
-        "seccomp-default", "pod-max-pids", MachineConfig.encryptionFlag
+        "seccomp-default", "pod-max-pids", MachineConfig.encryptionFlag, "shield-pods"
     ]
 
     /// The flags without a value: `--name` or `--no-name`.
     private static let switches: Set<String> = [
-        "network-policy", "proxy", "seccomp-default", MachineConfig.encryptionFlag
+        "network-policy", "proxy", "seccomp-default", MachineConfig.encryptionFlag, "shield-pods"
     ]
     /// The flags that need not be the same on all workers.
     private static let overridableFlagNames: Set<String> = ["seccomp-default", "pod-max-pids"]

@@ -37,6 +37,8 @@ package struct WorkerConfiguration: Sendable {
     package var tunnelNumber: UInt32?
     /// Whether the VXLAN packets to other nodes should travel through WireGuard.
     package var encryptsPodTraffic: Bool = false
+    /// Whether packets that other machines route to a pod's address are dropped.
+    package var shieldsPods: Bool = false
     /// Whether this worker enforces NetworkPolicies. Otherwise another program does.
     package var enforcesPolicies = true
     /// Whether this worker proxies Services. If not, another program does, and the worker handles only the Services

@@ -230,7 +230,7 @@ package struct FirstMaster {
             .master,
             flags: [
                 "--name", name, "--data-dir", dataDirectory, "--advertise-address", address, "--initial-cluster",
-                "\(name)=https://\(address.bracketed):2380", "--node-return-days", "30"
+                "\(name)=https://\(address.bracketed):2380", "--node-return-days", "30", "--shield-pods"
             ] + ServiceFlags.podLimitsOfNewCluster + flags)
     }
 

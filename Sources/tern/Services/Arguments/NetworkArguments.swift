@@ -1,5 +1,5 @@
 // The flags that leave parts of the pod network (overlay, NetworkPolicies, service proxy) to another program, and
-// the one that encrypts it. `tern master` accepts them too, and passes them on to joining workers.
+// those that protect it. `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
 import MasterSetup
 import Network
@@ -26,6 +26,13 @@ struct NetworkArguments: ParsableArguments {
             get the masters' value.
             """)
     var encryptPodTraffic: Bool = false
+    @Flag(
+        inversion: .prefixedNo, exclusivity: .chooseLast,
+        help: """
+            Drop packets that other machines route to the pods' addresses. Has an effect only with --overlay vxlan and \
+            --proxy. 'tern init' turns it on, and workers that join get the masters' value.
+            """)
+    var shieldPods: Bool = false
 
     /// Copies the network settings into the master's configuration, which passes them to workers that join.
     func apply(to configuration: inout MasterConfiguration) {
@@ -33,6 +40,7 @@ struct NetworkArguments: ParsableArguments {
         configuration.enforcesNetworkPolicies = networkPolicy
         configuration.hasProxy = proxy
         configuration.encryptsPodTraffic = encryptPodTraffic
+        configuration.shieldsPods = shieldPods
     }
 
     func validate() throws {
