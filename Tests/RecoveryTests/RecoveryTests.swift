@@ -82,6 +82,14 @@ import Testing
         #expect(try original.inheritedNames(own, port: "6443") == names)
     }
 
+    @Test func `a copy has the keys that keep its masters from calling webhooks by URL`() throws {
+        var restored = objects([])
+        try restored.becomeCopy(of: OriginalCluster(addresses: [], names: ControlPlaneNames(), offsiteFolder: ""))
+        for key in ["/tern/restore/original", "/tern/restore/no-webhooks"] {
+            #expect(restored.records.get(Key(key)) != nil, "\(key)")
+        }
+    }
+
     @Test func `a copy does not know the addresses of its original's nodes`() throws {
         let status: JSON = ["addresses": [["type": "InternalIP", "address": "10.0.0.7"]], "phase": "Running"]
         var restored = objects([(.nodes, ["metadata": ["name": "w1"], "status": status])])

@@ -3,6 +3,8 @@ import API
 import APIServer
 import Controllers
 import Foundation
+import KVCore
+import KVReplica
 import NIOCore
 import NetPKI
 import Synchronization
@@ -62,6 +64,36 @@ private let maps = "/api/v1/namespaces/default/configmaps"
         #expect(created.body["spec", "containers"]?[0]?["env"] == [["name": "A"]])
         #expect(hook.requests("/pods").count == 1)
         #expect(hook.requests("/pods").first?["name"] == nil)
+        try await hook.stop()
+        await server.stop()
+    }
+
+    @Test func `a restored copy calls no webhook by URL, and the failure policy decides`() async throws {
+        let services = LoopbackServices()
+        let server = try await server(services)
+        let hook = try await TestWebhook(server) { _, _ in ["allowed": true] }
+        services.lead(to: hook.port)
+        var outside = hook.hook("outside", ["configmaps"], path: "/outside", byURL: true)
+        var optional = hook.hook("optional", ["serviceaccounts"], path: "/optional", byURL: true)
+        (outside["failurePolicy"], optional["failurePolicy"]) = ("Fail", "Ignore")
+        try await server.configure(
+            "Validating", "a", [outside, optional, hook.hook("inside", ["serviceaccounts"], path: "/inside")])
+        let (original, noWebhooks) = (Key("/tern/restore/original"), Key("/tern/restore/no-webhooks"))
+        // A copy that an earlier release made has only the first key.
+        _ = try await server.replica.propose(Txn(success: [.put(original, Array("{}".utf8))]))
+        #expect(try server.json("POST", maps, body: configMap("earlier")).status == 201)
+
+        _ = try await server.replica.propose(Txn(success: [.put(noWebhooks, Array("true".utf8))]))
+        let refused = try server.json("POST", maps, body: configMap("x"))
+        let message: String = refused.body["message"]?.string ?? ""
+        #expect(refused.status == 500)
+        #expect(message.contains("restored copy") && message.contains("tern restore --original-is-gone"))
+        let account: JSON = ["apiVersion": "v1", "kind": "ServiceAccount", "metadata": ["name": "a"]]
+        #expect(try server.json("POST", "/api/v1/namespaces/default/serviceaccounts", body: account).status == 201)
+        #expect(["/outside", "/optional", "/inside"].map { hook.requests($0).count } == [1, 0, 1])
+
+        _ = try await server.replica.propose(Txn(success: [.delete(noWebhooks)]))
+        #expect(try server.json("POST", maps, body: configMap("x")).status == 201)
         try await hook.stop()
         await server.stop()
     }

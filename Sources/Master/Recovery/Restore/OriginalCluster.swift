@@ -5,6 +5,9 @@ import Operations
 
 package struct OriginalCluster: Hashable, Sendable {
     package static let key: String = "/tern/restore/original"
+    /// While this key exists too, `WebhookClient` calls no webhook by URL. A copy that an earlier release made lacks it,
+    /// so an upgrade does not stop its webhooks.
+    package static let noWebhooksKey: String = "/tern/restore/no-webhooks"
 
     /// Where the original answers while it runs, each as `host:port`.
     package var addresses: [String]

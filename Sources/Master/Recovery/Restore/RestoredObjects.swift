@@ -104,6 +104,10 @@ package struct RestoredObjects {
             try replace(record, with: node)
         }
         forgetSecrets()
+        records.put(
+            KeyValue(
+                key: Key(OriginalCluster.noWebhooksKey), value: JSON.bool(true).serialized(), createRevision: revision,
+                modRevision: revision, version: 1))
         guard try self.original() == nil else { return }
         records.put(
             KeyValue(

@@ -127,6 +127,7 @@ extension MasterRestore {
         if plan.isCopy {
             printLine(
                 "This is a copy: it leaves the original's shared address, endpoint and offsite backups alone. "
+                    + "It calls no webhook by URL. "
                     + (plan.answering.first.map { "The original answers at \($0). " } ?? "")
                     + "If it is to replace a lost original, run this when it is ready:\n  "
                     + OriginalCluster.takeOverCommand)

@@ -43,7 +43,9 @@ extension OriginalCluster {
         }
         let answering: [String] = try await original.answering()
         guard answering.isEmpty || thoughOthersAnswer else { throw refusal(answering: answering) }
-        try consent.obtain("This copy takes its original's endpoint and shared address.")
+        try consent.obtain("This copy takes its original's endpoint and shared address, and calls its webhooks.")
+        // This comes first, because a webhook may have to admit the new names.
+        try await store.write(noWebhooksKey, .none)
         let connection = try await target.connect()
         let own: ControlPlaneNames = try await connection.controlPlaneNames()
         let names: ControlPlaneNames = try original.inheritedNames(own, port: master.port)

@@ -14,6 +14,9 @@ import NetPKI
 import Synchronization
 
 package final class WebhookClient: Sendable {
+    /// The keys of `OriginalCluster`, which a restore writes into the store of a copy.
+    private static let copyKeys: [Key] = [Key("/tern/restore/original"), Key("/tern/restore/no-webhooks")]
+
     private let http: HTTPClient
     private let services: any ServiceResolver
     private let proxy: OutboundProxy
@@ -54,7 +57,14 @@ package final class WebhookClient: Sendable {
     }
 
     private func endpoint(_ url: WebhookURL, _ view: KVView) throws(WebhookFailure) -> HTTPEndpoint {
-        guard let service = url.place.service else { return proxy.route(url.endpoint) }
+        guard let service = url.place.service else {
+            if Self.copyKeys.allSatisfy({ view.get($0) != nil }) {
+                throw url.failure(
+                    "this cluster is a restored copy, which calls no webhook by URL. If its original is gone, run "
+                        + "'tern restore --original-is-gone' on its master")
+            }
+            return proxy.route(url.endpoint)
+        }
         do throws(StatusError) {
             return try services.endpoint(
                 namespace: service.namespace, name: service.name, port: service.port, view: view)
