@@ -164,6 +164,55 @@ struct RegistryTests {
         }
     }
 
+    @Test func `a replacement starts from the digest of its workload, although the tag has moved`() async throws {
+        let quick = { (configuration: inout KubeletConfiguration) in
+            (configuration.housekeepingEvery, configuration.statusUpdateEvery) = (.second / 10, .second)
+            configuration.limits.imageGCLowPercent = 100
+        }
+        try await with("digest", quick) { node in
+            let tag: String = try node.registry.push("spare/moving:1")
+            let login: JSON = ["username": .string(PrivateRegistry.user), "password": .string(PrivateRegistry.password)]
+            let servers: JSON = ["auths": [node.registry.host: login]]
+            var own = try await eventualValue("the Node exists") { node.bench.client.all(.nodes).first }
+            try Files.write(servers.serialized(), to: node.bench.root + "/lib/config.json")
+            func start(_ name: String, of owner: String) async throws -> String {
+                let spec: JSON = [
+                    "hostNetwork": true, "terminationGracePeriodSeconds": 0,
+                    "containers": [["name": "c", "image": .string(tag), "imagePullPolicy": "IfNotPresent"]]
+                ]
+                var pod: JSON = node.bench.pod(name, spec)
+                pod["metadata", "ownerReferences"] = [["kind": "ReplicaSet", "uid": .string(owner), "controller": true]]
+                node.bench.client.put(.pods, pod)
+                let status: JSON = try await node.bench.wait(name, running)
+                return try #require(status["containerStatuses"]?[0]?["imageID"]?.string)
+            }
+            // This pull only finds out the digest.
+            own["metadata", "annotations", SpareImages.annotation] = .string("\(tag)=1000")
+            try await eventually("the first image is there") {
+                node.bench.client.put(.nodes, own)
+                return try await node.bench.runtime.image(tag) != nil
+            }
+            let first = try #require(try await node.bench.runtime.image(tag))
+            let pinned: String = try #require(first.digests.first)
+            let digest: String = try #require(ImageReference(pinned)).digest
+            try await node.bench.runtime.removeImage(first.id)
+            _ = try node.registry.push("spare/moving:1", bytes: 64)
+
+            own["metadata", "annotations", SpareImages.annotation] = .string("\(pinned)=1000")
+            own["metadata", "annotations", "tern.local/spare-digests"] = .string("web/\(tag)@\(digest)")
+            try await eventually("the spare image is there") {
+                node.bench.client.put(.nodes, own)
+                return try await node.bench.runtime.image(pinned) != nil
+            }
+            try await eventually("the Node lists the spare image under its tag") {
+                let images: [JSON] = node.bench.client.all(.nodes).first?["status", "images"]?.elements ?? []
+                return images.contains { $0["names"] == [.string(pinned), .string(tag)] }
+            }
+            #expect(try await start("replacement", of: "web") == pinned)
+            #expect(try await start("stranger", of: "other") != pinned)
+        }
+    }
+
     @Test func `a credential plugin opens the registry`() async throws {
         let root = try #require(PrivateRegistry.current).root
         let settings = """

@@ -13,6 +13,57 @@ import Testing
         await cluster.stop()
     }
 
+    @Test func `a spare image has a replica's digest, which stays while no replica is ready`() async throws {
+        let cluster = try await LoopsCluster(graceMilliseconds: 8000)
+        do { try await playDigest(in: cluster) } catch { Issue.record(error) }
+        await cluster.stop()
+    }
+
+    private func playDigest(in cluster: LoopsCluster) async throws {
+        for name in ["w1", "w2"] {
+            try await cluster.join(name)
+            try await setStatus(
+                ["declaredFeatures": [.string(WorkerTrait.keepsSpareImages.rawValue)]], of: name, cluster)
+        }
+        var web: JSON = ["apiVersion": "apps/v1", "kind": "Deployment", "metadata": ["name": "web"]]
+        web["spec"] = [
+            "selector": ["matchLabels": ["app": "web"]], "template": ["metadata": ["labels": ["app": "web"]]]
+        ]
+        web["spec", "template", "spec", "containers"] = [
+            ["name": "c", "image": "web:1"], ["name": "d", "image": "archive:1"]
+        ]
+        _ = try await cluster.make(.deployments, web)
+        let pod: JSON = try await cluster.wait("a ready replica") {
+            try await cluster.pods().first { $0.condition("Ready")?["status"] == "True" }
+        }
+        let digest: String = "sha256:" + String(repeating: "a", count: 64)
+        let statuses: JSON = [
+            ["name": "c", "image": "web:1", "imageID": .string("docker.io/library/web@\(digest)")],
+            ["name": "d", "image": "archive:1", "imageID": .string(digest)]
+        ]
+        _ = try await cluster.client.patch(
+            .pods, namespace: "default", name: pod.name, subresource: "status", type: .merge,
+            ["status": ["containerStatuses": statuses]])
+        let (spare, sizes) = try await cluster.wait("a spare node") { try await named(cluster).first }
+        #expect(sizes == ["docker.io/library/web@\(digest)": 0])
+        func digests() async throws -> String? {
+            try await cluster.client.get(.nodes, namespace: nil, name: spare).annotations["tern.local/spare-digests"]
+        }
+        let owner: String = try #require(pod.controllerReference?["uid"]?.string)
+        #expect(try await digests() == "\(owner)/\(Self.image)@\(digest)")
+
+        // The replacement stays pending.
+        for name in ["w1", "w2"] {
+            _ = try await cluster.client.patch(
+                .nodes, namespace: nil, name: name, subresource: nil, type: .merge, ["spec": ["unschedulable": true]])
+        }
+        try await cluster.client.delete(.pods, namespace: "default", name: pod.name, DeleteOptions())
+        try await cluster.until("no node is named") { try await named(cluster).isEmpty }
+        #expect(try await digests() == "\(owner)/\(Self.image)@\(digest)")
+        try await cluster.client.delete(.deployments, namespace: "default", name: "web", DeleteOptions())
+        try await cluster.until("the digest is gone") { try await digests() == nil }
+    }
+
     private func setStatus(_ status: JSON, of node: String, _ cluster: LoopsCluster) async throws {
         _ = try await cluster.client.patch(
             .nodes, namespace: nil, name: node, subresource: "status", type: .merge, ["status": status])

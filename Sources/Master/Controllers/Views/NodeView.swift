@@ -87,6 +87,10 @@ package final class NodeView: Sendable {
     /// Tells a kubelet for how many seconds it may cache Secrets and ConfigMaps that it does not watch.
     static let cacheTimeAnnotation: String = "node.alpha.kubernetes.io/ttl"
     let spareImages: SpareImages
+    /// The entries of `spareDigestsAnnotation`, each as `OWNER-UID/repository:tag@digest`.
+    let spareDigests: Set<String>
+    /// Tells a worker which spare image stands for a tag in the pods of a workload.
+    static let spareDigestsAnnotation: String = "tern.local/spare-digests"
     /// The taint of a node whose machine other workers no longer reach. Its key and effect are Kubernetes', so a leader
     /// of an earlier release removes it too.
     package static let confirmedLoss: Taint = Taint(
@@ -124,6 +128,8 @@ package final class NodeView: Sendable {
         cpus = Quantity(json["status", "allocatable", "cpu"])?.double ?? 0
         cacheSeconds = json["metadata", "annotations", Self.cacheTimeAnnotation]?.string.flatMap { Int($0) }
         spareImages = SpareImages(of: json)
+        let digests: String = json["metadata", "annotations", Self.spareDigestsAnnotation]?.string ?? ""
+        spareDigests = Set(digests.split(separator: ",").map(String.init))
     }
 
     var isConfirmedLost: Bool { taints.contains { $0.taint == Self.confirmedLoss } }

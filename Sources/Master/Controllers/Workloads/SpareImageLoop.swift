@@ -1,5 +1,6 @@
 // Names a spare node for each workload: the one that the scheduler would choose if a replica were lost. It writes the
-// workload's images into that Node (`SpareImages`), whose worker pulls them. It never moves a pod.
+// workload's images into that Node (`SpareImages`), whose worker pulls them. It never moves a pod. An image is named by
+// the digest that a replica runs (decision 0122).
 import API
 
 struct SpareImageLoop: ControllerArea {
@@ -38,6 +39,8 @@ private struct SpareNamer: Sendable {
     /// The scheduler's answer for one workload.
     struct Choice: Sendable {
         var spare: (node: String, images: [String: Int64])?
+        /// The entries for the spare node's `spareDigests`.
+        var digests: [String] = []
         /// The nodes of the workload's replicas at that time.
         var homes: Set<String>
         var askedAt: Int64
@@ -61,6 +64,8 @@ private struct SpareNamer: Sendable {
     private static let refreshMilliseconds: Int64 = 30_000
     /// A round asks the scheduler about so many workloads, and leaves the others to the next one.
     private static let questionsMax: Int = 500
+    /// A node gets no further digests beyond this number.
+    private static let digestsMax: Int = 200
 
     let caches: Caches
     let scheduler: Locked<SpareChoice?>
@@ -91,7 +96,7 @@ private struct SpareNamer: Sendable {
                 // Admission may have added containers and changed images.
                 let pod: JSON = try await leader.client.get(.pods, namespace: sample.namespace, name: sample.name)
                 let homes: Set<String> = Set(workloads[owner, default: []].map(\.nodeName))
-                choices[owner] = Choice(spare: choose(pod, isNamed), homes: homes, askedAt: now)
+                choices[owner] = choice(for: pod, of: owner, homes: homes, now: now, choose)
             } catch {
                 let read: Change = .require(.alive(.pods, Target(sample)))
                 if !error.isNotFound { result.failures.append(ReconcileResult.Failure(change: read, error: error)) }
@@ -100,7 +105,7 @@ private struct SpareNamer: Sendable {
         memory.withLock { ($0.choices, $0.nextRoundAt) = (choices, now + Self.pauseMilliseconds) }
         // A new leader keeps the annotations until it has asked about every workload.
         if result.failures.isEmpty, due.allSatisfy({ choices[$0.owner] != nil }) {
-            result = await leader.perform(apart: Self.changes(nodes, choices))
+            result = await leader.perform(apart: changes(nodes, choices, served: Set(workloads.keys)))
         }
         if !open.isEmpty || choices.values.contains(where: { $0.askedAt <= known.podsChangedAt }) {
             result.requeueAfter = open.isEmpty ? Self.refreshMilliseconds : Self.pauseMilliseconds
@@ -108,20 +113,77 @@ private struct SpareNamer: Sendable {
         return result
     }
 
-    private func isNamed(_ node: String, _ images: [String]) -> Bool {
-        caches.nodes.get(node).map { view in images.allSatisfy { view.spareImages.sizes[$0] != nil } } ?? false
+    private func choice(
+        for pod: JSON, of owner: String, homes: Set<String>, now: Int64, _ choose: SpareChoice
+    ) -> Choice {
+        var choice: Choice = Choice(homes: homes, askedAt: now)
+        let answer: (node: String, images: [String: Int64])? = choose(pod) { node, images in
+            guard let view = caches.nodes.get(node) else { return false }
+            return images.compactMap { Self.spareName(of: $0, in: pod) }
+                .allSatisfy { view.spareImages.sizes[$0] != nil }
+        }
+        guard let answer else { return choice }
+        var images: [String: Int64] = [:]
+        for (image, bytes) in answer.images {
+            guard let name = Self.spareName(of: image, in: pod) else { continue }
+            images[name] = bytes
+            if name != image, let digest = ImageReference(name)?.digest {
+                choice.digests.append("\(owner)/\(image)@\(digest)")
+            }
+        }
+        choice.spare = (answer.node, images)
+        return choice
     }
 
-    private static func changes(_ nodes: [NodeView], _ choices: [String: Choice]) -> [[Change]] {
-        var wanted: [String: SpareImages] = [:]
-        for (_, choice) in choices.sorted(by: { $0.key < $1.key }) {
-            if let (node, images) = choice.spare { wanted[node, default: SpareImages()].add(images) }
+    /// The name under which a spare node pulls an image of a running pod. It is nil if the pod reports no digest of the
+    /// image's own repository, as for an image from an archive. An image that no container reports keeps its name.
+    private static func spareName(of image: String, in pod: JSON) -> String? {
+        guard let wanted = ImageReference(image), wanted.digest.isEmpty else { return image }
+        for (specs, statuses) in [("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")] {
+            for spec in pod["spec", specs]?.elements ?? []
+            where ImageReference.qualified(spec["image"]?.string ?? "") == image {
+                let status: JSON? = pod["status", statuses]?.elements.first { $0["name"] == spec["name"] }
+                // cri-dockerd puts `docker-pullable://` in front.
+                guard let id = status?["imageID"]?.string?.split(separator: "://").last else { continue }
+                guard let running = ImageReference(String(id)), running.repository == wanted.repository,
+                    !running.digest.isEmpty
+                else { return nil }
+                return "\(running.repository)@\(running.digest)"
+            }
         }
-        return nodes.compactMap { node in
+        return image
+    }
+
+    /// A node keeps a workload's digests while it has one of its pods, whose containers may start again, and while the
+    /// workload waits for a replacement and has no ready replica to ask. `served` has the workloads with such a replica.
+    private func changes(_ nodes: [NodeView], _ choices: [String: Choice], served: Set<String>) -> [[Change]] {
+        var wanted: [String: SpareImages] = [:]
+        var digests: [String: Set<String>] = [:]
+        for (_, choice) in choices.sorted(by: { $0.key < $1.key }) {
+            guard let (node, images) = choice.spare else { continue }
+            wanted[node, default: SpareImages()].add(images)
+            digests[node, default: []].formUnion(choice.digests)
+        }
+        // The nodes of each workload's pods. A StatefulSet has no pod for a moment when it replaces its only one.
+        var places: [String: Set<String>] = [:]
+        for owner in caches.statefulSets.all(where: { $0["spec", "replicas"]?.int != 0 }) { places[owner.uid] = [] }
+        for pod in caches.pods.all(where: { !$0.isFinished }) {
+            if let owner = pod.owner { places[owner.uid, default: []].insert(pod.nodeName) }
+        }
+        func owner(_ entry: String) -> String { String(entry.prefix { $0 != "/" }) }
+        return nodes.compactMap { node -> [Change]? in
             let images: SpareImages = wanted[node.name] ?? SpareImages()
-            guard images != node.spareImages else { return nil }
-            let patch: JSON = ["metadata": ["annotations": [SpareImages.annotation: images.json]]]
-            return [.patch(.nodes, node.target, .merge, patch)]
+            let named: Set<String> = digests[node.name] ?? []
+            let renewed: Set<String> = Set(named.map(owner))
+            let kept: Set<String> = node.spareDigests.filter { entry in
+                guard !renewed.contains(owner(entry)), let hosts = places[owner(entry)] else { return false }
+                return hosts.contains(node.name) || !served.contains(owner(entry))
+            }
+            let entries: [String] = (kept.sorted() + named.sorted()).prefix(Self.digestsMax).sorted()
+            guard images != node.spareImages || Set(entries) != node.spareDigests else { return nil }
+            let text: JSON = entries.isEmpty ? .null : .string(entries.joined(separator: ","))
+            let notes: JSON = [SpareImages.annotation: images.json, NodeView.spareDigestsAnnotation: text]
+            return [.patch(.nodes, node.target, .merge, ["metadata": ["annotations": notes]])]
         }
     }
 }

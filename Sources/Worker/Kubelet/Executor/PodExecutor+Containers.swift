@@ -31,6 +31,7 @@ extension PodExecutor {
         do throws(ImageError) {
             image = try await images.ensure(
                 spec.json, context.pod, for: imageHolder, sandbox: sandbox,
+                spare: SpareDigests(of: knownNode ?? [:]).image(for: spec.image, in: context.pod),
                 previousReference: { await self.previousImage(name, context) }
             ) { self.recordEvent(context, name, isWarning: $0, $1, $2) }
         } catch {

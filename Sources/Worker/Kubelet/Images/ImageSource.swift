@@ -63,9 +63,9 @@ package final class ImageSource: Sendable {
 
     /// Returns a container's image, pulling it if necessary. The image is protected from garbage collection until
     /// `release` is called for `holder`, a key that identifies the container. `previousReference` returns the image
-    /// reference of the container's last attempt.
+    /// reference of the container's last attempt. `spare` names an image that serves if the node lacks the container's.
     package func ensure(
-        _ container: JSON, _ pod: JSON, for holder: String, sandbox: SandboxConfig,
+        _ container: JSON, _ pod: JSON, for holder: String, sandbox: SandboxConfig, spare: String? = nil,
         previousReference: @Sendable () async -> String? = { nil }, recordEvent: RecordEvent
     ) async throws(ImageError) -> Image {
         let name = container["image"]?.string ?? ""
@@ -78,9 +78,13 @@ package final class ImageSource: Sendable {
         }
         try await protect(name, for: holder)
         let policy = container["imagePullPolicy"]?.string ?? (ImageName.isLatest(name) ? "Always" : "IfNotPresent")
-        if policy != "Always", let present = try await inspect(name, recordEvent),
-            await isAllowed(present, name, pod, previousReference)
-        {
+        var present: Image?
+        if policy != "Always" { present = try await inspect(name, recordEvent) }
+        if policy == "IfNotPresent", present == nil, let spare {
+            try await protect(spare, for: holder)
+            present = try await inspect(spare, recordEvent)
+        }
+        if let present, await isAllowed(present, name, pod, previousReference) {
             recordEvent(
                 Self.normal, "Pulled",
                 "Container image \"\(name)\" already present on machine and can be accessed by the pod")

@@ -329,6 +329,7 @@ package final class NodeAgent: Sendable {
         (report.runtime, report.images, report.abilities) = state.withLock {
             ($0.runtimeVersion ?? RuntimeVersion(), $0.images, $0.abilities)
         }
+        report.images = SpareDigests(of: node).tagged(report.images)
         return report
     }
 }
