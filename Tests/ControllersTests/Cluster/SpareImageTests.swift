@@ -34,7 +34,11 @@ import Testing
         ]
         _ = try await cluster.make(.deployments, web)
         let pod: JSON = try await cluster.wait("a ready replica") {
-            try await cluster.pods().first { $0.condition("Ready")?["status"] == "True" }
+            try await cluster.pods().first { pod in
+                (pod["status", "conditions"]?.elements ?? []).contains {
+                    $0["type"] == "Ready" && $0["status"] == "True"
+                }
+            }
         }
         let digest: String = "sha256:" + String(repeating: "a", count: 64)
         let statuses: JSON = [

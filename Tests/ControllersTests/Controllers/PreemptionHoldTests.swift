@@ -24,7 +24,7 @@ struct PreemptionHoldTests {
         #expect((isReplacement ? 300_000...310_000 : 0...0).contains(try #require(first)))
     }
 
-    @Test(arguments: [(Int64(1000), ["default/new"]), (50, [])], ["w1", "w3"])
+    @Test(arguments: [(Int64(1000), ["default/new"]), (Int64(50), [String]())], ["w1", "w3"])
     func `a pod preempts no other for the room that a replacement holds`(
         urgent: (priority: Int64, victims: [String]), bystanderNode: String
     ) throws {
