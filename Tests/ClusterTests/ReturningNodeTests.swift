@@ -1,6 +1,7 @@
 // Which expired certificates a master prolongs.
 import API
 import Identity
+import MasterSetup
 import NIOCore
 import NetHTTP
 import NetPKI
