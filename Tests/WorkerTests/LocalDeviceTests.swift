@@ -57,11 +57,11 @@ private struct DeviceBench {
     func endPods() throws { for path in try mounts().reversed() { try Files.unmount(path) } }
     func mounts() throws -> [String] { try Files.mountPoints(below: root) }
 
-    /// The message with which a pod is refused. The device must stay as it is.
-    func refusal(isReadOnly: Bool = false) async throws -> String {
-        let before = try Subprocess.run(["cksum", device])
+    /// The message with which a pod is refused. The device must stay as it is, as the command `look` shows it.
+    func refusal(isReadOnly: Bool = false, look: [String] = ["cksum"]) async throws -> String {
+        let before = try Subprocess.run(look + [device])
         let error = await #expect(throws: VolumeError.self) { try await prepare("a", isReadOnly: isReadOnly) }
-        #expect(try Subprocess.run(["cksum", device]) == before)
+        #expect(try Subprocess.run(look + [device]) == before)
         #expect(try mounts() == [])
         return error?.message ?? ""
     }
@@ -97,7 +97,9 @@ struct LocalDeviceTests {
             try bench.endPods()
             try Subprocess.run(["dd", "if=/dev/zero", "of=\(bench.device)", "bs=1M", "count=80", "conv=fsync"])
             if isFormatted { try Subprocess.run(["mkfs.ext4", "-q", bench.device]) }
-            #expect(try await bench.refusal().contains("tern volume accept-loss default/c"))
+            // Only a mount shows that a file system has no files, and a mount writes its time into the superblock.
+            let look = isFormatted ? ["blkid", "-p"] : ["cksum"]
+            #expect(try await bench.refusal(look: look).contains("tern volume accept-loss default/c"))
             let claim = try #require(bench.client.object(.persistentVolumeClaims, "default", "c"))
             var volume = try #require(bench.client.object(.persistentVolumes, "", "pv"))
             volume["metadata", "annotations", EmptyStart.annotation] = EmptyStart.permission(for: claim).map {

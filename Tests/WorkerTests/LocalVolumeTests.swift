@@ -176,7 +176,7 @@ struct LocalVolumeTests {
             try bench.endPods()
             try Files.unmount(place)
             await bench.expectRefusal(.missing)
-            try Files.remove(place)
+            try Files.removeTree(place)
             await bench.expectRefusal(.missing)
             try Files.rename(disk, to: place)
             try await bench.start()
