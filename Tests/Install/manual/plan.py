@@ -217,6 +217,7 @@ def secrets() -> list[Step]:
         Holds("kubectl get nodes && ! kubectl --kubeconfig leaked get nodes"),
         security("tern kubeconfig --group admins-2 --user NAME", says="client-certificate-data"),
         Own("kubectl create clusterrolebinding old --clusterrole cluster-admin --group tern:cluster-admins"),
+        security("kubectl label --overwrite node w1", says="node/w1 labeled"),
     ]
 
 
@@ -257,7 +258,7 @@ spec:
         page("tern undelete pvc/data", own={"3h": "$(($(date +%s) - $(cat then)))s"}, says="with its data"),
         Holds(f"{shop} get pvc data | grep Bound"),
         Own(f"{shop} delete pvc/data"),
-        page("tern volume erase", answers=True, says="erased pvc-"),
+        page("tern volume erase shop/data", answers=True, says="erased pvc-"),
     ]
 
 
