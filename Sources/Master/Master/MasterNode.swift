@@ -166,9 +166,7 @@ package final class MasterNode: Sendable {
             configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
             monitor: watchdog.monitor, serving: serving, trials: trials, history: history,
             notifier: Notifier(configuration, replica, health, server.client(), group, logger),
-            returning: ReturningNodes(
-                authority: identity.clusterCA, daysMax: configuration.nodeReturnDays, client: server.client(),
-                logger: logger),
+            returning: ReturningNodes(identity.clusterCA, configuration.nodeReturnDays, server.client(), logger),
             heartbeats: HeartbeatService(
                 controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health,
             dashboard: dashboard, turn: TurnDesk(replica, peers), stop: PlannedStop(configuration.stop))

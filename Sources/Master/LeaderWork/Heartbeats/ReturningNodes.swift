@@ -19,7 +19,7 @@ package struct ReturningNodes: Sendable {
     package let client: any ObjectClient
     package let logger: Logger
 
-    package init(authority: CertificateAuthority, daysMax: UInt16?, client: any ObjectClient, logger: Logger) {
+    package init(_ authority: CertificateAuthority, _ daysMax: UInt16?, _ client: any ObjectClient, _ logger: Logger) {
         self.authority = authority
         self.daysMax = daysMax
         self.client = client
