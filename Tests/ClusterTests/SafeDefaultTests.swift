@@ -204,6 +204,19 @@ struct SafeDefaultTests {
         #expect(copies.contains("https://mirror.example") && copies.contains("dXNlcjpzZWNyZXQ="), "\(joined)")
     }
 
+    @Test func `a key that is added while prune waits for its answer stays`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        let (tern, places) = ("\(TernProgram.command) encryption", cluster.places(1))
+        #expect(cluster.tern(1, "encryption rotate @").contains("added key2"))
+        try await eventually("key1 is unused") { cluster.tern(1, "encryption prune --dry-run @").contains("key1") }
+        let log = "\(cluster.folder)/question"
+        let answer = "until grep -qs Type \(log); do sleep 0.1; done; \(tern) rotate \(places) >&2; echo yes"
+        _ = cluster.run("sh -c '(\(answer)) | \(tern) prune \(places) >\(log) 2>&1'")
+        #expect(try Files.text(log).contains("the plan has changed"))
+        #expect(Shell.run("cat \(cluster.folder)/1/data/pki/encryption*").contains("key3"))
+    }
+
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {
         defer { cluster.remove() }
         _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")

@@ -23,4 +23,17 @@ package enum Consent: Sendable {
             }
         }
     }
+
+    /// Obtains consent to a plan that is made from a state which others can change. The answer may come hours later,
+    /// so the plan is made again after it, and is returned only if it has the same effect.
+    package func obtain<Plan>(for plan: () async throws -> Plan, effect: (Plan) -> String) async throws -> Plan {
+        let first: Plan = try await plan()
+        try obtain(effect(first))
+        guard self == .asked else { return first }
+        let second: Plan = try await plan()
+        guard effect(second) == effect(first) else {
+            throw CommandFailure("nothing was done, because the plan has changed since the question: \(effect(second))")
+        }
+        return second
+    }
 }

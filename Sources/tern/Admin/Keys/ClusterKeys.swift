@@ -115,6 +115,9 @@ package struct ClusterKeys {
             "The masters restart one after the other, and then refuse everything that the old \(key.rawValue) key has signed."
         )
         try await holdTurn(rollout, step: "finish", key) { turn in
+            guard try Self.files(rollout.directory, key) == files else {
+                throw CommandFailure("nothing was done, because the keys have changed since the question")
+            }
             try await rollout.updateMasters(plan, turn)
             try await rollout.waitForNodes(plan, seconds: seconds)
             if plan.wanted.stage == .signing {

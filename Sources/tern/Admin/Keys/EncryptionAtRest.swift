@@ -66,19 +66,32 @@ package struct EncryptionAtRest {
     }
 
     package func prune(consent: Consent) async throws {
+        let (pruned, removed): (JSON, String) = try await consent.obtain(for: pruning) {
+            "The keys \($0.removed) are deleted from \(file)."
+        }
+        try write(pruned)
+        printLine("removed \(removed) from \(file)")
+        printLine(
+            "Copy the file to the same place on the other masters. Older backups have the old keys with them.")
+    }
+
+    /// The configuration without its unused keys, and their names. If there are none, the command ends.
+    private func pruning() async throws -> (pruned: JSON, removed: String) {
         let json = try configuration().json
         var usedKeyNames: Set<String> = []
         try await snapshot().records.forEach(.prefix(Key("/registry/"))) { record in
             if record.isEncrypted { usedKeyNames.insert(KeyRing.name(of: record.value)) }
             return true
         }
+        guard try configuration().json == json else {
+            throw CommandFailure("nothing was done, because \(file) has changed meanwhile")
+        }
         let (pruned, removed) = KeyRotation.withoutUnused(json, used: usedKeyNames)
-        guard !removed.isEmpty else { return printLine("every key is in use") }
-        try consent.obtain("The keys \(removed.joined(separator: ", ")) are deleted from \(file).")
-        try write(pruned)
-        printLine("removed \(removed.joined(separator: ", ")) from \(file)")
-        printLine(
-            "Copy the file to the same place on the other masters. Older backups have the old keys with them.")
+        guard !removed.isEmpty else {
+            printLine("every key is in use")
+            throw CommandEnd(.success)
+        }
+        return (pruned, removed.joined(separator: ", "))
     }
 
     private func configuration() throws -> (json: JSON, keys: KeyRing) {
