@@ -59,7 +59,8 @@ struct SafeDefaultTests {
             (
                 "-n NS create rolebinding all --clusterrole cluster-admin --serviceaccount NS:ci",
                 "switch Pod Security off"
-            )
+            ),
+            ("create clusterrolebinding NS --clusterrole view --group system:serviceaccounts", "rights elsewhere")
         ] {
             let name = "open-\(reason.count)-\(setup.count)"
             _ = cluster.run("kubectl create namespace \(name)")

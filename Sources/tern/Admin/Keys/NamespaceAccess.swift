@@ -11,6 +11,9 @@ import Program
 package struct NamespaceAccess {
     private static let enforceLabel: String = "pod-security.kubernetes.io/enforce"
     private static let guardSecondsMax: Int = 20
+    private static let publicRoles: Set<String> = [
+        "system:service-account-issuer-discovery", "system:cluster-trust-bundle-discovery"
+    ]
 
     let person: String
     let namespace: String
@@ -32,6 +35,9 @@ package struct NamespaceAccess {
     }
 
     private var binding: String { "tern:access:\(person)" }
+
+    /// The groups that the namespace's service accounts have, and the person has not.
+    private var groups: [String] { ["system:serviceaccounts", "system:serviceaccounts:\(namespace)"] }
 
     var revocation: String { "kubectl -n \(namespace) delete rolebinding \(binding)" }
 
@@ -96,7 +102,12 @@ package struct NamespaceAccess {
         switch subject.kind {
         case "ServiceAccount": return (subject["namespace"]?.string ?? binding.namespace) == namespace ? name : nil
         case "User": return name.hasPrefix(prefix) ? String(name.dropFirst(prefix.count)) : nil
-        default: return name == "system:serviceaccounts:\(namespace)" ? "default" : nil
+        default:
+            // Every cluster gives all accounts these roles, which only read public keys.
+            let isPublic: Bool =
+                binding["roleRef", "kind"] == "ClusterRole"
+                && Self.publicRoles.contains(binding["roleRef", "name"]?.string ?? "")
+            return groups.contains(name) && !isPublic ? "default" : nil
         }
     }
 
@@ -108,7 +119,7 @@ package struct NamespaceAccess {
             "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview",
             "spec": [
                 "user": .string("system:serviceaccount:\(namespace):\(account)"), "resourceAttributes": attributes,
-                "groups": JSON(strings: ["system:serviceaccounts", "system:serviceaccounts:\(namespace)"])
+                "groups": JSON(strings: groups + ["system:authenticated"])
             ]
         ]
         let reviews = GroupVersionResource("authorization.k8s.io", "v1", "subjectaccessreviews")
