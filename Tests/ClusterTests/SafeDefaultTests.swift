@@ -218,6 +218,24 @@ struct SafeDefaultTests {
         #expect(Shell.run("cat \(cluster.folder)/1/data/pki/encryption*").contains("key3"))
     }
 
+    @Test(.enabled(if: Shell.find("rclone") != nil && Shell.find("age") != nil, "needs rclone and age"))
+    func `pruning spares the new backup, and the offsite backups of another cluster`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        let folder = cluster.folder, (past, future) = ("tern-20200101T000000Z.tar.gz.age", "tern-29990101T000000Z.tar.gz")
+        _ = Shell.run("cd \(folder); age-keygen -o key; printf '[far]\\ntype = local\\n' >rclone; mkdir near far")
+        _ = Shell.run("cd \(folder); touch near/\(past) near/\(future) far/\(past)")
+        let saved = cluster.tern(1, "backup \(folder)/near --keep 1 @")
+        #expect(try saved.contains("removed \(past)") && Files.list("\(folder)/near").count == 2, "\(saved)")
+
+        let options = "--rclone-config \(folder)/rclone --recipient $(age-keygen -y \(folder)/key) --keep 1 @"
+        #expect(cluster.tern(1, "offsite enable far:\(folder)/far \(options)").contains("1 backups there stay"))
+        try await Task.sleep(for: .seconds(1))
+        #expect(cluster.tern(1, "offsite run @").contains("removed tern-"))
+        let names = try Files.list("\(folder)/far")
+        #expect(names.count == 2 && names.contains(past), "\(names)")
+    }
+
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {
         defer { cluster.remove() }
         _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")

@@ -25,4 +25,9 @@ package struct BackupName: Hashable, Sendable {
         let backups = names.filter { $0.wholeMatch(of: #/tern-\d{8}T\d{6}Z\.tar\.gz(?:\.age)?/#) != nil }.sorted()
         return Array(backups.dropLast(max(0, keep)))
     }
+
+    /// The backups that can go once `newest` is made. Later names stay, because a clock was or is wrong.
+    package static func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
+        surplus(names.filter { $0 < newest }, keep: keep - 1)
+    }
 }

@@ -66,6 +66,8 @@ extension OffsiteSettings {
 
 package struct OffsiteResult: Hashable, Sendable {
     package static let key: String = "/tern/offsite/result"
+    /// Holds the names of the backups at the remote that this cluster has made. It deletes no others.
+    package static let madeKey: String = "/tern/offsite/made"
 
     /// When the newest backup that was read back began, and its name.
     package var succeededAt: Int64
@@ -120,7 +122,7 @@ package enum OffsiteName {
 
     /// Lists the old backups and the broken uploads before `newest`. The caller deletes them once it is verified.
     package static func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
-        backups(names).filter { $0 < newest }.dropLast(keep - 1)
+        BackupName.surplus(backups(names), keep: keep, newest: newest)
             + matching(names, suffix + unverified).filter { $0 < newest }
     }
 

@@ -37,7 +37,9 @@ package struct LocalBackups {
             to: path, from: store, identity: identity, settings: target.settingsFile, recipients: Self.recipients)
         printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
         if file != path { printLine("Only the private key of the offsite backups opens it, as --identity-file.") }
-        let removed = try keep.map { BackupName.surplus(try Files.list(directory), keep: $0) } ?? []
+        let removed: [String] =
+            try keep.map { BackupName.surplus(try Files.list(directory), keep: $0, newest: Files.lastComponent(file)) }
+            ?? []
         for name in removed {
             try Files.remove("\(directory)/\(name)")
             printLine("removed \(name)")

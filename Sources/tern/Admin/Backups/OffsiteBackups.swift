@@ -36,7 +36,7 @@ package struct OffsiteBackups {
             "The cluster makes no more offsite backups, and forgets the remote's credentials. The backups at the remote stay."
                 + " Local backups are no longer encrypted."
         )
-        for key in [OffsiteSettings.key, OffsiteSettings.proposalKey, OffsiteResult.key] {
+        for key in [OffsiteSettings.key, OffsiteSettings.proposalKey, OffsiteResult.key, OffsiteResult.madeKey] {
             try await store.write(key, .none)
         }
         for prefix in [OffsiteRequest.prefix, OffsiteSettings.renewalPrefix] {
@@ -206,12 +206,26 @@ package struct OffsiteBackups {
                 throw CommandFailure("\(path) came back with other data")
             }
         }
+        let names: [String] = try remote.names(in: settings.remote)
+        let made: [String] = try await madeBackups(among: OffsiteName.backups(names), newest: result.name)
+        try await store.write(OffsiteResult.madeKey, JSON(strings: made))
         try await store.write(OffsiteResult.key, result.tree)
         printLine("saved revision \(revision) to \(path), read it back and opened it")
-        for name in OffsiteName.surplus(try remote.names(in: settings.remote), keep: settings.keep, newest: result.name)
-        {
+        let uploads: [String] = names.filter { $0.hasSuffix(OffsiteName.unverified) }
+        for name in OffsiteName.surplus(made + uploads, keep: settings.keep, newest: result.name) {
             try remote.delete(OffsiteRemote.path(name, in: settings.remote))
             printLine("removed \(name)")
         }
+        let others: Int = OffsiteName.backups(names).count - made.count
+        if others > 0 { printLine("\(others) backups there stay, because this cluster has no record of making them") }
+    }
+
+    private func madeBackups(among names: [String], newest: String) async throws -> [String] {
+        guard let stored = try await store.read(OffsiteResult.madeKey).value else {
+            // The release tern.2 stored only the last name, and took the whole folder for its own.
+            let last: String = OffsiteResult(try await store.read(OffsiteResult.key).value ?? [:]).name
+            return names.contains(last) ? names : [newest]
+        }
+        return names.filter(Set(stored.elements.compactMap(\.string) + [newest]).contains)
     }
 }
