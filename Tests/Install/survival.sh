@@ -105,6 +105,10 @@ has_no_failed_backup() { ! has_failed_backup; }
 on two sh -ec 'mkdir -p /var/backups/tern; mount -t tmpfs -o size=4k full /var/backups/tern'
 refused 'tern-backup' on two systemctl start tern-backup
 eventually 90 has_failed_backup
+# systemd forgets the failure, as in a reboot.
+on two systemctl reset-failed tern-backup
+sleep 40
+eventually 10 has_failed_backup
 on two sh -ec 'umount /var/backups/tern; systemctl start tern-backup'
 eventually 90 has_no_failed_backup
 

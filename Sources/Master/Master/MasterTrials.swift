@@ -26,7 +26,7 @@ final class MasterTrials: Sendable {
     ) {
         (self.replica, self.serving, self.offerer) = (replica, serving, offerer)
         backups = configuration.machine.offsiteTrialCommand.map { BackupTrials(command: $0, replica, logger) }
-        dailyBackup = configuration.machine.dailyBackupUnit.map { DailyBackupWatch(unit: $0, logger) }
+        dailyBackup = configuration.machine.dailyBackupResult.map { DailyBackupWatch(file: $0, logger) }
         wayBack = configuration.machine.wayBackCommand.map { WayBackTrials(command: $0, logger) }
     }
 

@@ -22,8 +22,8 @@ package struct MachineHooks: Sendable {
     package var offsiteCommand: [String]?
     /// Tries the offsite settings that it gets on its standard input.
     package var offsiteTrialCommand: [String]?
-    /// The unit of systemd that makes the daily backups; nil unless this master is a service.
-    package var dailyBackupUnit: String?
+    /// The file in which `tern-backup.service` leaves its result; nil unless this master is a service.
+    package var dailyBackupResult: String?
     /// Checks the way back to kubeadm; nil unless this machine is adopted.
     package var wayBackCommand: [String]?
 }

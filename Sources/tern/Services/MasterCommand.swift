@@ -278,7 +278,7 @@ package struct MasterCommand: AsyncParsableCommand {
             [executablePath(), "offsite", "try", "--name=\(configuration.name)"] + own
         configuration.machine.offsiteCommand = [executablePath(), "offsite", "run"] + own
         if configuration.machine.runtimeDirectory != nil, MachineServices.hasSystemd {
-            configuration.machine.dailyBackupUnit = "tern-backup.service"
+            configuration.machine.dailyBackupResult = "/var/lib/tern/last-backup"
         }
         if configuration.machine.runtimeDirectory != nil, KubeadmMachine.isAdopted {
             configuration.machine.wayBackCommand = [executablePath(), "adopt", "check", "--data-dir", own[1]]

@@ -1,5 +1,5 @@
-// Asks systemd whether the daily backup of this machine has failed. The backup cannot report that itself: it also fails
-// by being killed, on a full disk, or without a store to write to.
+// Reads the result of this machine's last daily backup, which its unit writes to a file because systemd forgets it in a
+// reboot. The backup cannot report it itself: it also fails by being killed, or without a store to write to.
 import Health
 import LeaderWork
 import Logging
@@ -9,16 +9,15 @@ import System
 
 package final class DailyBackupWatch: Sendable {
     private static let period: Duration = .seconds(30)
-    private static let secondsMax: Int = 20
 
-    private let unit: String
+    private let file: String
     private let logger: Logger
     private let task: RestartableTask = RestartableTask()
     private let last: Mutex<TrialOutcome?> = Mutex(nil)
 
-    package init(unit: String, _ logger: Logger) { (self.unit, self.logger) = (unit, logger) }
+    package init(file: String, _ logger: Logger) { (self.file, self.logger) = (file, logger) }
 
-    /// Nil before the first answer.
+    /// Nil before the first backup.
     package var outcome: TrialOutcome? { last.withLock { $0 } }
 
     package func start() {
@@ -32,18 +31,17 @@ package final class DailyBackupWatch: Sendable {
 
     package func stop() { task.end() }
 
-    /// Without an answer the last one stays. A machine without D-Bus never gives one, so that is no finding.
     private func look() async {
         let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
         thread.start()
         defer { thread.shutdownGracefully { _ in } }
         do {
-            let output: String = try await thread.runIfActive { [unit] in
-                try Subprocess.run(
-                    ["systemctl", "show", "--value", "-p", "Result", unit], timeoutSeconds: Self.secondsMax)
+            let text: String? = try await thread.runIfActive { [file] in
+                Files.exists(file) ? try Files.text(file) : nil
             }
-            let result: String = output.filter { !$0.isWhitespace }
-            last.withLock { $0 = result == "success" ? .passed : .failed(result) }
+            guard let result = text?.filter({ !$0.isWhitespace }) else { return }
+            // A full disk leaves the file empty.
+            last.withLock { $0 = result == "success" ? .passed : .failed(result.isEmpty ? "resources" : result) }
         } catch { logger.warning("the result of the daily backup is unknown: \(error)") }
     }
 }

@@ -16,7 +16,7 @@ package struct Departure: Hashable, Sendable {
             switch self {
             case .data:
                 if ["worker", "cluster-flags", "offsite", "restoring", "quotas.json"].contains(entry) { return true }
-                names = ["pki", "store", "adoption", "join-progress", "last-drill.json"]
+                names = ["pki", "store", "adoption", "join-progress", "last-drill.json", "last-backup"]
             case .settings: names = ["kubeconfig", "super-admin.conf", "master.env", "worker.env"]
             }
             return names.contains { entry == $0 || entry.hasPrefix("\($0).") }
