@@ -176,6 +176,10 @@ package struct MachineJoin {
             throw CommandFailure("the masters do not tell the cluster's settings: they answer \(response.status)")
         }
         let cluster = ClusterSettings(try JSON.parse(Array(response.body.readableBytesView)))
+        // A running cluster cannot change its ranges, and must be able to replace its machines.
+        if let overlap = try MachineAddress.overlap(with: "\(cluster.podNetwork),\(cluster.serviceNetwork)") {
+            printError("warning: \(overlap), so this machine cannot reach both. Give that network other addresses")
+        }
         let masters = cluster.masters.isEmpty ? join.servers.map(\.description) : cluster.masters
         var ownFlags = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
         // Without `--advertise-address` the worker detects its address at each start, except on a master.

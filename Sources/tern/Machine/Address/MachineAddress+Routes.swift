@@ -30,15 +30,21 @@ extension MachineAddress {
         let ranges: [(flag: String, text: String)] = [
             ("--cluster-cidr", defaults.podNetwork), ("--service-cluster-ip-range", defaults.serviceNetwork)
         ].map { ($0, flags[$0] ?? $1) }
-        let own: [AddressChoice.Candidate] = try choice(excluding: []).candidates
         for (flag, text) in ranges {
-            for range in CIDR.list(text) ?? [] {
-                guard let taken = own.first(where: { $0.network.overlaps(range) }) else { continue }
-                throw CommandFailure(
-                    "the cluster's range \(range) overlaps the network \(taken.network) of the device "
-                        + "\(taken.interface). A cluster's ranges never change, so choose another now: "
-                        + "add '-- \(flag) RANGE' to this command")
-            }
+            guard let overlap = try overlap(with: text) else { continue }
+            throw CommandFailure(
+                "\(overlap). A cluster's ranges never change, so choose another now: "
+                    + "add '-- \(flag) RANGE' to this command")
         }
+    }
+
+    /// Describes a network of this machine that one of the cluster's `ranges` overlaps.
+    package static func overlap(with ranges: String) throws -> String? {
+        let own: AddressChoice = try choice(excluding: [])
+        for range in CIDR.list(ranges) ?? [] {
+            guard let taken = own.network(hiddenBy: range) else { continue }
+            return "the cluster's range \(range) overlaps the network \(taken.network) of the device \(taken.interface)"
+        }
+        return nil
     }
 }
