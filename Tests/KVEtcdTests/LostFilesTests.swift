@@ -17,6 +17,8 @@ struct LostFilesTests {
         case removed = "rm -r $d"
         case logDeleted = "rm $d/raft.log/*.log"
         case stateDeleted = "rm $d/state.sqlite-wal $d/identity"
+        case walEmptied = "truncate -s 0 $d/state.sqlite-wal"
+        case stateShortened = "truncate -s 1 $d/state.sqlite $d/state.sqlite-wal"
         case replaced = "mv $d $d.moved && mv $d.old $d"
         case overwritten = "cp -a $d.old/. $d"
     }

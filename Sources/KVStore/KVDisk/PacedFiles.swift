@@ -1,7 +1,8 @@
-// A SQLite file layer (VFS) that wraps the standard Unix one, with three additions. First, it starts writeback of written
+// A SQLite file layer (VFS) that wraps the standard Unix one, with four additions. First, it starts writeback of written
 // data early, in small pieces. Otherwise the next sync would flush tens of megabytes at once and delay the Raft log's
 // syncs. Durability still comes only from SQLite's own syncs. Second, it distinguishes read errors from corrupt pages.
-// Third, it allocates disk space in advance (`FileControl.allocate`).
+// Third, it allocates disk space in advance (`FileControl.allocate`). Fourth, it refuses a file that another program
+// has shortened, because the next write would hide the gap, and a checkpoint would copy its zeros into the database.
 // See https://www.sqlite.org/vfs.html: SQLite allocates each open file, which begins with its method table.
 import CSQLite
 import Glibc
@@ -25,7 +26,12 @@ enum PacedFiles {
         var bytesSinceWriteback = 0
         /// The file system does not support `sync_file_range`.
         var isUnsupported = false
+        /// The length that the file has at least, unless another program has shortened it.
+        var length: Int64
     }
+
+    /// The open files that were found shortened.
+    fileprivate static let shortened: Mutex<Set<FileIdentity>> = Mutex([])
 
     /// SQLite's default VFS, to which all calls are forwarded.
     fileprivate struct DefaultVFS: Sendable {
@@ -84,6 +90,20 @@ private func pacingState(_ file: UnsafeMutablePointer<sqlite3_file>) -> UnsafeMu
     return (UnsafeMutableRawPointer(file) + original.fileBytes).assumingMemoryBound(to: PacedFiles.PacingState.self)
 }
 
+extension FileIdentity {
+    /// Whether SQLite has this file open, and has found that another program has shortened it.
+    package var wasShortened: Bool { PacedFiles.shortened.withLock { $0.contains(self) } }
+}
+
+private func isShortened(_ state: PacedFiles.PacingState) -> Bool {
+    var status: stat = stat()
+    guard (0..<state.length).contains(Int64(lseek(state.descriptor, 0, SEEK_END))),
+        fstat(state.descriptor, &status) == 0
+    else { return false }
+    PacedFiles.shortened.withLock { _ = $0.insert(FileIdentity(status)) }
+    return true
+}
+
 private func openPaced(
     _ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ path: UnsafePointer<CChar>?,
     _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32, _ outFlags: UnsafeMutablePointer<Int32>?
@@ -99,7 +119,8 @@ private func openPaced(
     let descriptor = Glibc.open(path, O_RDWR | O_CLOEXEC)
     // Without a second descriptor the file is written as SQLite does it.
     guard descriptor >= 0 else { return code }
-    state.initialize(to: PacedFiles.PacingState(methods: originalMethods, descriptor: descriptor))
+    let length: Int64 = max(0, Int64(lseek(descriptor, 0, SEEK_END)))
+    state.initialize(to: PacedFiles.PacingState(methods: originalMethods, descriptor: descriptor, length: length))
     file.pointee.pMethods = methods
     return code
 }
@@ -112,6 +133,7 @@ private func readReportingIOErrors(
         return SQLITE_IOERR
     }
     let code = read(file, into, count, offset)
+    if code == SQLiteIOError.shortRead, isShortened(state.pointee) { return SQLITE_IOERR }
     return code == SQLiteIOError.corruptFileSystem ? SQLiteIOError.read : code
 }
 
@@ -121,7 +143,9 @@ private func writePaced(
     guard let file, let state = pacingState(file), let write = state.pointee.methods.pointee.xWrite else {
         return SQLITE_IOERR
     }
+    if isShortened(state.pointee) { return SQLITE_IOERR }
     let code = write(file, bytes, count, offset)
+    if code == SQLITE_OK { state.pointee.length = max(state.pointee.length, offset + Int64(count)) }
     state.pointee.bytesSinceWriteback += Int(count)
     guard code == SQLITE_OK, state.pointee.bytesSinceWriteback >= PacedFiles.writebackBytes,
         !state.pointee.isUnsupported
@@ -169,6 +193,8 @@ private func allocate(_ bytes: Int, for descriptor: Int32) -> Int32 {
 /// Each checkpoint truncates the database to its length, which would release the space that was allocated beyond it.
 private func truncateIfLonger(_ file: UnsafeMutablePointer<sqlite3_file>?, _ bytes: Int64) -> Int32 {
     guard let file, let state = pacingState(file) else { return SQLITE_IOERR }
+    if isShortened(state.pointee) { return SQLITE_IOERR }
+    state.pointee.length = min(state.pointee.length, bytes)
     var status = stat()
     if fstat(state.pointee.descriptor, &status) == 0, Int64(status.st_size) == bytes { return SQLITE_OK }
     return state.pointee.methods.pointee.xTruncate?(file, bytes) ?? SQLITE_IOERR
@@ -178,6 +204,8 @@ private func closePaced(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Int32 {
     guard let file, let state = pacingState(file) else { return SQLITE_IOERR }
     let (methods, descriptor) = (state.pointee.methods, state.pointee.descriptor)
     let code = methods.pointee.xClose?(file) ?? SQLITE_IOERR
+    var status: stat = stat()
+    if fstat(descriptor, &status) == 0 { PacedFiles.shortened.withLock { _ = $0.remove(FileIdentity(status)) } }
     // Closed last: closing any descriptor of a file ends all locks that the process has on it.
     close(descriptor)
     return code

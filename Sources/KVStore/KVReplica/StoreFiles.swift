@@ -106,7 +106,9 @@ final class StoreFiles: @unchecked Sendable {
         case .state:
             guard state != nil else { return nil }
             let isEmptied: Bool = Files.status(path("state.sqlite"))?.size == 0
-            return findLoss(among: Self.stateNames) ?? (isEmptied ? .lost(name: "state.sqlite", .overwritten) : nil)
+            let shortened: String? =
+                isEmptied ? "state.sqlite" : Self.stateNames.first { identities[$0]?.wasShortened == true }
+            return findLoss(among: Self.stateNames) ?? shortened.map { .lost(name: $0, .overwritten) }
         case .smallFiles:
             let hasCopy: Bool = Files.exists(path("members"))
             if hasMembersCopy, !hasCopy { return .lost(name: "members", .deleted) }
