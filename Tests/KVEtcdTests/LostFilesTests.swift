@@ -63,17 +63,22 @@ struct LostFilesTests {
         try await requireAfterCrash(["first", "second", "meanwhile", "after"], members)
     }
 
-    @Test func `a member whose directory is deleted under large writes keeps running`() async throws {
+    @Test(arguments: ["rm -r target", "rm target/raft.log/spare-*"])
+    func `a member whose files are deleted behind a link under large writes keeps running`(_ harm: String) async throws
+    {
         let members = Members(["a"])
         defer { members.end() }
+        try #require(Shell.succeeds("cd \(members.folder) && mkdir target && ln -s $PWD/target \(members.data("a"))"))
         try start(members)
         let keys = (0..<12).map { "\($0)" }
         _ = Shell.run("cd \(members.folder); head -c 750000 /dev/urandom | base64 -w0 > value")
         for key in keys {
-            if key == "3" { _ = Shell.run("rm -r \(members.data("a"))") }
+            if key == "3" { try await eventually(harm) { Shell.succeeds("cd \(members.folder) && \(harm)") } }
             #expect(members.etcdctl("a", "put k/\(key) < \(members.folder)/value").hasPrefix("OK"))
         }
-        try await eventually("it has its files") { members.log("a").contains(Self.restored) }
+        if harm.hasSuffix("target") {
+            try await eventually("it has its files") { members.log("a").contains(Self.restored) }
+        }
         try await requireAfterCrash(keys, members)
     }
 

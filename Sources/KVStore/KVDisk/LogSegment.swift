@@ -148,6 +148,11 @@ final class LogFolder: LogMedium {
             try createZeroFilled("\(path)/spare-large", bytes)
             return try renameToSegment("\(path)/spare-large", number)
         }
+        // Another program may have deleted or emptied a spare.
+        spares.removeAll { spare in
+            var status: stat = stat()
+            return stat(spare, &status) != 0 || status.st_size < LogSegment.bytesDefault
+        }
         if spares.isEmpty { try prepareSpare() }
         guard let spare = spares.popLast() else { throw .failed("\(path): no spare segment") }
         return try renameToSegment(spare, number)

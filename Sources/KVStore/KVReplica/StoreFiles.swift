@@ -31,6 +31,8 @@ final class StoreFiles: @unchecked Sendable {
     private static let fixedNames: [String] = [StoreIdentity.fileName, FoundingMark.fileName, PromiseMark.fileName]
     private let configuration: ReplicaConfiguration
     private let directory: DataDirectory
+    /// The directory's path without symbolic links.
+    private let realPath: String
     private let log: LogStore
     private var mount: StoreMount?
     private var state: StateStore?
@@ -45,6 +47,7 @@ final class StoreFiles: @unchecked Sendable {
 
     init(_ configuration: ReplicaConfiguration, _ folder: ReplicaFolder) throws {
         (self.configuration, directory, log) = (configuration, folder.directory, folder.log)
+        realPath = Files.realPath(folder.directory.path) ?? folder.directory.path
         remember(["lock", "raft.log", "raft.mark"])
         try readFixedFiles()
         try findMount()
@@ -156,7 +159,7 @@ final class StoreFiles: @unchecked Sendable {
 
     /// After a crash at any point, the member either has no data, or knows its vote and what its log lacks.
     private func write(_ image: ReplicaImage, _ state: StateStore) throws {
-        try Files.makeDirectory(directory.path, mode: 0o700, isDurable: true)
+        for path in [realPath, directory.path] { try Files.makeDirectory(path, mode: 0o700, isDurable: true) }
         if findLoss(among: ["lock"]) != nil {
             try directory.lockAgain()
             remember(["lock"])
