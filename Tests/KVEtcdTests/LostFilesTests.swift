@@ -83,6 +83,22 @@ struct LostFilesTests {
     }
 
     @Test(.enabled(if: mayMount, "needs root"))
+    func `a disk without a free inode counts as full`() async throws {
+        let members = Members(["a"]), data = members.data("a")
+        defer {
+            members.kill("a", "KILL")
+            _ = Shell.run("umount -l \(data)")
+            members.end()
+        }
+        try #require(Shell.succeeds("mkdir \(data) && mount -t tmpfs -o nr_inodes=64 none \(data)"))
+        try start(members)
+        put("first", members)
+        _ = Shell.run("cd \(data) && touch $(seq 64)")
+        try await eventually("it notices") { members.log("a").contains("the disk is nearly full") }
+        #expect(members.etcdctl("a", "del k/first").hasPrefix("1"))
+    }
+
+    @Test(.enabled(if: mayMount, "needs root"))
     func `an unmounted store waits for its disk, also after a restart, and leaves the one below empty`() async throws {
         let members = Members(["a"]), (disk, data) = (members.folder + "/disk", members.data("a"))
         defer {

@@ -20,7 +20,9 @@ package struct DiskSpace: Hashable, Sendable {
         func bytes(_ blocks: UInt) -> Int {
             Int(clamping: blocks.multipliedReportingOverflow(by: stats.f_frsize).partialValue)
         }
-        self.init(freeBytes: bytes(stats.f_bavail), totalBytes: bytes(stats.f_blocks))
+        // Without an inode, the log gets no segment. Some file systems count none.
+        let lacksInodes: Bool = stats.f_files > 0 && stats.f_favail == 0
+        self.init(freeBytes: lacksInodes ? 0 : bytes(stats.f_bavail), totalBytes: bytes(stats.f_blocks))
     }
 }
 
