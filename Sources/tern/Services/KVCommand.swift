@@ -13,6 +13,7 @@ import Machine
 import NIOCore
 import NIOPosix
 import NetPKI
+import NodeSetup
 import Program
 
 package struct KVCommand: AsyncParsableCommand {
@@ -120,6 +121,7 @@ package struct KVCommand: AsyncParsableCommand {
         SystemdNotifier.ready("takes requests")
         Task { await exitWhenRemoved(replica, logger) }
         Task { await exitOnWitnessMismatch(replica, group, logger) }
+        ProcessMemory.startPeriodicTrimming(freeBytesMin: 8 << 20)
         await Signals.wait()
         SystemdNotifier.stopping()
         await server.stop(grace: .seconds(1))
