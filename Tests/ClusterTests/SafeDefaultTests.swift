@@ -222,7 +222,8 @@ struct SafeDefaultTests {
     func `pruning spares the new backup, and the offsite backups of another cluster`() async throws {
         defer { cluster.remove() }
         try await found()
-        let folder = cluster.folder, (past, future) = ("tern-20200101T000000Z.tar.gz.age", "tern-29990101T000000Z.tar.gz")
+        let folder = cluster.folder,
+            (past, future) = ("tern-20200101T000000Z.tar.gz.age", "tern-29990101T000000Z.tar.gz")
         _ = Shell.run("cd \(folder); age-keygen -o key; printf '[far]\\ntype = local\\n' >rclone; mkdir near far")
         _ = Shell.run("cd \(folder); touch near/\(past) near/\(future) far/\(past)")
         let saved = cluster.tern(1, "backup \(folder)/near --keep 1 @")
