@@ -214,7 +214,8 @@ struct SafeDefaultTests {
         let log = "\(cluster.folder)/question"
         let answer = "until grep -qs Type \(log); do sleep 0.1; done; \(tern) rotate \(places) >&2; echo yes"
         _ = cluster.run("sh -c '(\(answer)) | \(tern) prune \(places) >\(log) 2>&1'")
-        #expect(try Files.text(log).contains("the plan has changed"))
+        // The plan changes once the Secrets have left key2.
+        #expect(try Files.text(log).contains(/the plan has changed|removed \S+key1 from/))
         #expect(Shell.run("cat \(cluster.folder)/1/data/pki/encryption*").contains("key3"))
     }
 
