@@ -60,6 +60,7 @@ struct SafeDefaultTests {
                 "-n NS create rolebinding all --clusterrole cluster-admin --serviceaccount NS:ci",
                 "switch Pod Security off"
             ),
+            ("-n NS create rolebinding ci --clusterrole admin --serviceaccount NS:ci", "may grant rights"),
             ("create clusterrolebinding NS --clusterrole view --group system:serviceaccounts", "rights elsewhere")
         ] {
             let name = "open-\(reason.count)-\(setup.count)"

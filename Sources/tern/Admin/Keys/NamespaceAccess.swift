@@ -88,8 +88,11 @@ package struct NamespaceAccess {
                             "\(resource.resource) \(Informer<JSON>.key(of: binding)) gives its accounts rights elsewhere"
                         )
                     }
-                    for verb in ["patch", "update"] where try await mayChangeNamespace(account, verb, client) {
+                    if try await mayWrite(.namespaces, name: namespace, as: account, client) {
                         throw refusal("its service account \(account) may switch Pod Security off")
+                    }
+                    if try await mayWrite(.roleBindings, name: "", as: account, client) {
+                        throw refusal("its service account \(account) may grant rights, which no revocation would end")
                     }
                 }
             }
@@ -111,10 +114,20 @@ package struct NamespaceAccess {
         }
     }
 
-    private func mayChangeNamespace(_ account: String, _ verb: String, _ client: RESTClient) async throws -> Bool {
-        let attributes: JSON = [
-            "verb": .string(verb), "resource": "namespaces", "namespace": .string(namespace), "name": .string(namespace)
-        ]
+    private func mayWrite(
+        _ resource: GroupVersionResource, name: String, as account: String, _ client: RESTClient
+    ) async throws -> Bool {
+        for verb in ["create", "patch", "update"] {
+            let attributes: JSON = [
+                "verb": .string(verb), "group": .string(resource.group), "resource": .string(resource.resource),
+                "namespace": .string(namespace), "name": .string(name)
+            ]
+            if try await isAllowed(attributes, as: account, client) { return true }
+        }
+        return false
+    }
+
+    private func isAllowed(_ attributes: JSON, as account: String, _ client: RESTClient) async throws -> Bool {
         let review: JSON = [
             "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview",
             "spec": [
