@@ -239,6 +239,17 @@ struct SafeDefaultTests {
         #expect(names.count == 2 && names.contains(past), "\(names)")
     }
 
+    @Test func `a release fails if the turn has passed on while it asks`() async throws {
+        defer { cluster.remove() }
+        try await found()
+        let (tern, places, log) = ("\(TernProgram.command) turn", cluster.places(1), "\(cluster.folder)/question")
+        let take = "\(tern) take m1 --reason work \(places)", release = "\(tern) release --timeout 0 \(places)"
+        try await eventually("the turn is taken") { Shell.succeeds(cluster.inside(take)) }
+        let answer = "until grep -qs . \(log); do sleep 0.1; done; { \(release) --yes; \(take); } >&2; echo yes"
+        _ = cluster.run("sh -c '(\(answer)) | \(release) >\(log) 2>&1'")
+        #expect(try Files.text(log).contains("the turn has passed"))
+    }
+
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {
         defer { cluster.remove() }
         _ = cluster.run("ip addr add 10.244.7.1/24 dev lo")

@@ -98,6 +98,10 @@ package struct TurnSteps {
                 )
             }
         }
+        // The question and the wait can take long, and the cordons may be another turn's by now.
+        if let present = try await current()?.turn, present.id != turn.id {
+            throw CommandFailure("nothing was changed: the turn has passed to \(present.summary)")
+        }
         if turn.purpose == .reboot { try await RebootRecord(turn.record).undoCordon(connection.client) }
         if turn.purpose == .removal { try await connection.client.liftTurnCordons() }
         _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")
