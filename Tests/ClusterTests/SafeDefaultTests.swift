@@ -221,17 +221,22 @@ struct SafeDefaultTests {
     }
 
     @Test(.enabled(if: Shell.find("rclone") != nil && Shell.find("age") != nil, "needs rclone and age"))
-    func `pruning spares the new backup, and the offsite backups of another cluster`() async throws {
+    func `pruning spares the new backup, and the last ones of another cluster`() async throws {
         defer { cluster.remove() }
         try await found()
         let folder = cluster.folder,
             (past, future) = ("tern-20200101T000000Z.tar.gz.age", "tern-29990101T000000Z.tar.gz")
+        let last = "tern-20210101T000000Z.tar.gz"
         _ = Shell.run("cd \(folder); age-keygen -o key; printf '[far]\\ntype = local\\n' >rclone; mkdir near far")
-        _ = Shell.run("cd \(folder); touch near/\(past) near/\(future) far/\(past)")
+        _ = Shell.run("cd \(folder); touch near/\(past) near/\(last) near/\(future) far/\(past)")
+        try Files.makeDirectory("\(folder)/near/.\(last).\(Int32.max)/files")
         let saved = cluster.tern(1, "backup \(folder)/near --keep 1 @")
-        #expect(try saved.contains("removed \(past)") && Files.list("\(folder)/near").count == 2, "\(saved)")
+        #expect(try saved.contains("removed \(past)") && Files.list("\(folder)/near").count == 3, "\(saved)")
+        #expect(Files.exists("\(folder)/near/\(last)"))
 
         let options = "--rclone-config \(folder)/rclone --recipient $(age-keygen -y \(folder)/key) --keep 1 @"
+        let mistaken = "offsite enable far:x \(options) --recipient \"$(cat \(folder)/key)\""
+        #expect(cluster.tern(1, mistaken).contains("--recipient is the public key"))
         #expect(cluster.tern(1, "offsite enable far:\(folder)/far \(options)").contains("1 backups there stay"))
         try await Task.sleep(for: .seconds(1))
         #expect(cluster.tern(1, "offsite run @").contains("removed tern-"))

@@ -25,6 +25,7 @@ package struct LocalBackups {
     package func create(keep: Int?) async throws -> CommandReport {
         let (identity, store) = (try target.identity(), try await target.store())
         try Files.makeDirectory(directory, mode: 0o700)
+        try Self.removeAbandonedWork(in: directory)
         // A name has whole seconds.
         let path: String? = try await Wait(seconds: 2).value {
             let path = "\(directory)/\(BackupName(UnixTime.text(Int64(Timestamp.nowSeconds() * 1000))).file)"
@@ -38,8 +39,7 @@ package struct LocalBackups {
         printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
         if file != path { printLine("Only the private key of the offsite backups opens it, as --identity-file.") }
         let removed: [String] =
-            try keep.map { BackupName.surplus(try Files.list(directory), keep: $0, newest: Files.lastComponent(file)) }
-            ?? []
+            try keep.map { try surplus(keep: $0, newest: Files.lastComponent(file), identity: identity) } ?? []
         for name in removed {
             try Files.remove("\(directory)/\(name)")
             printLine("removed \(name)")
@@ -51,6 +51,28 @@ package struct LocalBackups {
                 "keys": .int(Int64(contents.records.count)),
                 "removed": JSON(strings: removed)
             ])
+    }
+
+    /// The last backup from before this master's identity stays, because it may be all that is left of another cluster.
+    private func surplus(keep: Int, newest: String, identity: String) throws -> [String] {
+        let names: [String] = try Files.list(directory)
+        let begun: Int64? = try Files.list(identity).compactMap { name in
+            var status: stat = stat()
+            return stat("\(identity)/\(name)", &status) == 0 ? Int64(status.st_mtim.tv_sec) : nil
+        }.min()
+        let first: String = BackupName(UnixTime.text((begun ?? 0) * 1000)).file
+        let former: String? = BackupName.surplus(names.filter { $0 < first }, keep: 0).last
+        return BackupName.surplus(names, keep: keep, newest: newest).filter { $0 != former }
+    }
+
+    /// A backup that was killed leaves its work directory, with the keys in the clear.
+    private static func removeAbandonedWork(in directory: String) throws {
+        for name in try Files.list(directory) {
+            guard let match = name.wholeMatch(of: #/\.tern-\d{8}T\d{6}Z\.tar\.gz\.(\d+)/#),
+                let process = pid_t(match.output.1), kill(process, 0) != 0, errno == ESRCH
+            else { continue }
+            try Files.removeTree("\(directory)/\(name)")
+        }
     }
 
     /// The backups in the directory and at the offsite remote, the oldest first. Fails if the remote's are unknown.

@@ -30,7 +30,7 @@ struct OffsiteCommand: ParsableCommand {
             guard remote.starts(with: #/[\w.+@ -]+:/#) else {
                 throw ValidationError("the folder begins with a remote of the configuration, as in far:bucket/folder")
             }
-            guard !recipient.contains(where: { $0.hasPrefix("AGE-SECRET-KEY") }) else {
+            guard !recipient.contains(where: { $0.contains("AGE-SECRET-KEY") || $0.contains("PRIVATE KEY") }) else {
                 throw ValidationError("--recipient is the public key: age-keygen -y FILE prints it")
             }
             let next: Int64?
