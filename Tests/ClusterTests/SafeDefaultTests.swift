@@ -262,10 +262,11 @@ struct SafeDefaultTests {
         #expect(cluster.tern(1, command).contains("10.244.0.0/16 overlaps the network 10.244.7.0/24"))
         let pods = "-- --cluster-cidr 172.20.0.0/16"
         #expect(cluster.tern(1, "\(command) \(pods) --service-cluster-ip-range 10.99.0.0/16").contains("overlaps"))
-        let routes = ["link add vpn type veth peer far", "link set vpn up", "route add 10.96.8.0/24 dev vpn"]
+        let routes = ["link add vpn type veth peer far", "link set vpn up", "route add 10.96.8.0/24 dev vpn table 52"]
         #expect((routes + ["route add 10.0.0.0/8 dev vpn"]).map { cluster.run("ip \($0)") }.joined() == "")
         #expect(cluster.tern(1, "\(command) \(pods)").contains("overlaps the network 10.96.8.0/24 of the device vpn"))
-        #expect(cluster.run("ip route del 10.96.8.0/24") == "")
+        #expect(cluster.run("ip route del 10.96.8.0/24 table 52") == "")
+        #expect(cluster.tern(1, "\(command) \(pods) --service-cluster-ip-range 172.20.0.0/20").contains("the Services"))
         #expect(cluster.tern(1, "\(command) \(pods)").contains("This machine is set up"))
     }
 

@@ -70,6 +70,11 @@ package enum LocalAddresses {
         return try links.advertisedRouteDevices().union(own).compactMap(name).sorted()
     }
 
+    /// The networks of a family to which any routing table leads. A VPN may have a table of its own.
+    package static func routed(_ family: IPFamily) throws(NetlinkError) -> [(interface: String, network: CIDR)] {
+        try Links().unicastRoutes(family).compactMap { route in name(of: route.device).map { ($0, route.destination) } }
+    }
+
     private static func name(of index: UInt32) -> String? {
         var name = [CChar](repeating: 0, count: Int(IF_NAMESIZE) + 1)
         guard if_indextoname(index, &name) != nil else { return nil }

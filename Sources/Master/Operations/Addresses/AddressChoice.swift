@@ -69,27 +69,12 @@ package struct AddressChoice: Sendable {
 
     /// A network of this machine that the cluster's `range` would hide: that of an address, or a route within the
     /// range. A wider route only sums up others, as the default route does. The devices of pods do not count.
-    package func network(hiddenBy range: CIDR) -> (interface: String, network: CIDR)? {
+    package func network(
+        hiddenBy range: CIDR, routed: [(interface: String, network: CIDR)]
+    ) -> (interface: String, network: CIDR)? {
         let own: [(interface: String, network: CIDR)] = candidates.map { ($0.interface, $0.network) }
-        return (own + routedNetworks.filter { $0.network.prefix >= range.prefix }).first { interface, network in
+        return (own + routed.filter { $0.network.prefix >= range.prefix }).first { interface, network in
             network.overlaps(range) && !interface.hasPrefix("tern.") && !interface.hasPrefix("veth")
-        }
-    }
-
-    /// Both tables are hexadecimal, and that of IPv4 has its numbers in the processor's byte order.
-    private var routedNetworks: [(interface: String, network: CIDR)] {
-        (routes + "\n" + routesV6).split(byte: "\n").compactMap { line in
-            let columns: [Substring] = line.split(whereSeparator: \.isWhitespace)
-            guard columns.count > 9 else { return nil }
-            if let number = UInt128(columns[0], radix: 16), columns[0].count == 32 {
-                let address: IPAddress? = IPAddress(bytes: withUnsafeBytes(of: number.bigEndian) { Array($0) })
-                guard let address, let prefix = Int(columns[1], radix: 16), columns[9] != "lo" else { return nil }
-                return (String(columns[9]), CIDR(address, clamping: prefix))
-            }
-            guard let number = UInt32(columns[1], radix: 16), let mask = UInt32(columns[7], radix: 16),
-                let address = IPAddress(bytes: withUnsafeBytes(of: number) { Array($0) }), columns[0] != "*"
-            else { return nil }
-            return (String(columns[0]), CIDR(address, clamping: mask.nonzeroBitCount))
         }
     }
 

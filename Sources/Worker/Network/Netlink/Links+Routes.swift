@@ -138,6 +138,16 @@ extension Links {
             })
     }
 
+    /// The routes of all tables that lead out of a device.
+    func unicastRoutes(_ family: IPFamily) throws(NetlinkError) -> [(device: UInt32, destination: CIDR)] {
+        try dumpRoutes(family, where: { $0.rtm_type == RTN_UNICAST }) { length, attributes in
+            guard let device = attributes[UInt16(RTA_OIF.rawValue)],
+                let destination = attributes[UInt16(RTA_DST.rawValue)].flatMap({ IPAddress(bytes: $0) })
+            else { return nil }
+            return (Self.parseUInt32(device), CIDR(destination, clamping: Int(length)))
+        }
+    }
+
     /// The routes of the main table to single addresses, each with its device; 0 for one without.
     func hostRoutes(_ family: IPFamily) throws(NetlinkError) -> [(IPAddress, UInt32)] {
         try dumpRoutes(family, nil) { length, attributes in
@@ -156,6 +166,15 @@ extension Links {
     private func dumpRoutes<Route>(
         _ family: IPFamily, _ origin: UInt8?, _ read: (UInt8, [UInt16: [UInt8]]) -> Route?
     ) throws(NetlinkError) -> [Route] {
+        func isWanted(_ message: rtmsg) -> Bool {
+            origin.map { message.rtm_protocol == $0 } ?? (message.rtm_table == RT_TABLE_MAIN.rawValue)
+        }
+        return try dumpRoutes(family, where: isWanted, read)
+    }
+
+    private func dumpRoutes<Route>(
+        _ family: IPFamily, where isWanted: (rtmsg) -> Bool, _ read: (UInt8, [UInt16: [UInt8]]) -> Route?
+    ) throws(NetlinkError) -> [Route] {
         var request = NetlinkRequest(type: Int(RTM_GETROUTE), flags: Int(NLM_F_DUMP))
         var header = rtmsg()
         header.rtm_family = UInt8(family.number)
@@ -164,8 +183,7 @@ extension Links {
         return try socket.dump(request, "list routes").compactMap { reply in
             guard reply.payload.count >= size else { return nil }
             let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: rtmsg.self) }
-            let isWanted = origin.map { message.rtm_protocol == $0 } ?? (message.rtm_table == RT_TABLE_MAIN.rawValue)
-            return isWanted ? read(message.rtm_dst_len, reply.attributes(after: size)) : nil
+            return isWanted(message) ? read(message.rtm_dst_len, reply.attributes(after: size)) : nil
         }
     }
 }

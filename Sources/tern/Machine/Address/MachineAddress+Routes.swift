@@ -4,6 +4,7 @@ import API
 import CLinux
 import Glibc
 import NIOCore
+import Network
 import Operations
 import Program
 
@@ -24,12 +25,16 @@ extension MachineAddress {
         }
     }
 
-    /// Throws if the range of pods or Services overlaps a network of this machine. `flags` are those of the master.
+    /// Throws if the range of pods or Services overlaps the other or a network of this machine. `flags` are those of the master.
     package static func requireSeparateRanges(_ flags: ServiceFlags) throws {
         let defaults: ClusterSettings = ClusterSettings()
         let ranges: [(flag: String, text: String)] = [
             ("--cluster-cidr", defaults.podNetwork), ("--service-cluster-ip-range", defaults.serviceNetwork)
         ].map { ($0, flags[$0] ?? $1) }
+        let (pods, services): ([CIDR], [CIDR]) = (CIDR.list(ranges[0].text) ?? [], CIDR.list(ranges[1].text) ?? [])
+        if let shared = pods.first(where: { services.contains(where: $0.overlaps) }) {
+            throw CommandFailure("the pods' range \(shared) overlaps that of the Services, \(ranges[1].text)")
+        }
         for (flag, text) in ranges {
             guard let overlap = try overlap(with: text) else { continue }
             throw CommandFailure(
@@ -42,7 +47,9 @@ extension MachineAddress {
     package static func overlap(with ranges: String) throws -> String? {
         let own: AddressChoice = try choice(excluding: [])
         for range in CIDR.list(ranges) ?? [] {
-            guard let taken = own.network(hiddenBy: range) else { continue }
+            guard let taken = own.network(hiddenBy: range, routed: try LocalAddresses.routed(range.family)) else {
+                continue
+            }
             return "the cluster's range \(range) overlaps the network \(taken.network) of the device \(taken.interface)"
         }
         return nil
