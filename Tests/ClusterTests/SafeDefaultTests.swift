@@ -186,6 +186,11 @@ struct SafeDefaultTests {
         #expect(cluster.tern(2, "\(check) --registry-config \(folder)/login").contains("'docker.io' is unknown"))
         try Files.write(#"{"auths": {"docker.io": {}}, "credsStore": "pass"}"#, to: "\(folder)/helper")
         #expect(cluster.tern(2, "\(check) --registry-login-file \(folder)/helper").contains("has no credentials"))
+        try Files.write(#"{"auths": {"docker.io": {"auth": "user:secret"}}}"#, to: "\(folder)/plain")
+        #expect(cluster.tern(2, "\(check) --registry-login-file \(folder)/plain").contains("in Base64"))
+        let keys = "--token abcdef.0123456789abcdef --ca-hash sha256:\(String(repeating: "0", count: 64))"
+        let trial = "join 10.99.0.1:6443 \(keys) --name m2 --advertise-address 10.99.0.2 --dry-run @"
+        #expect(cluster.tern(2, "\(trial) -- --registry-config \(folder)/login").contains("'docker.io' is unknown"))
         // The cluster keeps flags only for a role that it has. This worker is off.
         let node = """
             apiVersion: v1

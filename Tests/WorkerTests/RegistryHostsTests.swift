@@ -13,7 +13,9 @@ import Testing
         "[docker.io]", "../up: {mirrors: []}", "https://a.example: {mirrors: []}", "a.example: https://b.example",
         "a.example: {mirror: []}", "a.example: {mirrors: 'https://b'}", "a.example: {mirrors: [b.example]}",
         "a.example: {mirrors: ['https://b\"]']}", "a.example: {mirrors: ['https://b', 'https://b']}",
-        "a.example: {ca: /etc/ca.crt}"
+        "a.example: {ca: /etc/ca.crt}", "a.example: {mirrors: ['https://b:PORT']}",
+        "a.example: {mirrors: ['https://b:500000']}", "a.example: {mirrors: ['https://[fd00::1:5000']}",
+        "a.example: {mirrors: ['https://:5000']}"
     ])
     func `a mistake in the file is refused`(_ text: String) {
         #expect(throws: WorkerError.self) { try hosts(text) }

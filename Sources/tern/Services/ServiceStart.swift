@@ -50,7 +50,7 @@ extension ServiceCheck {
         do {
             switch role {
             case .master: _ = try MasterCommand.parse(flags)
-            case .worker: try WorkerCommand.parse(flags).podNetwork.requireWireGuard()
+            case .worker: try WorkerCommand.parse(flags).checkBeforeSetup()
             }
         } catch {
             throw CommandFailure.usage("tern \(role.rawValue): \(MasterCommand.message(for: error))")

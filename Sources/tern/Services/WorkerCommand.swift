@@ -199,6 +199,12 @@ package struct WorkerCommand: AsyncParsableCommand {
         _ = try log.logger("tern.worker")
     }
 
+    /// The part of `check` that a setup can make before the machine has its address and keys.
+    func checkBeforeSetup() throws {
+        try podNetwork.requireWireGuard()
+        _ = try checkedRegistries()
+    }
+
     private func applyFlags(to configuration: inout WorkerConfiguration) throws {
         try applyNetworkFlags(to: &configuration)
         try applyPodFlags(to: &configuration)
@@ -312,18 +318,16 @@ package struct WorkerCommand: AsyncParsableCommand {
     }
 
     private func applyRegistryFlags(to configuration: inout WorkerConfiguration) throws {
-        if let registryConfig {
-            do { configuration.registryHosts = try RegistryHosts(try ConfigurationFile.read(registryConfig)) } catch {
-                throw ValidationError("--registry-config: \(error)")
-            }
-        }
-        guard let registryLoginFile else { return }
-        // With a credential helper, `docker login` leaves the entries empty.
-        let logins: JSONObject = try JSON.parse(try Files.read(registryLoginFile))["auths"]?.object ?? JSONObject()
-        guard logins.contains(where: { $0.value.object?.isEmpty == false }) else {
-            throw ValidationError("--registry-login-file has no credentials in 'auths'")
-        }
+        if let hosts = try checkedRegistries() { configuration.registryHosts = hosts }
         configuration.registryLoginFile = registryLoginFile
+    }
+
+    /// Reads both files of the registries, and returns the mirrors and CAs.
+    private func checkedRegistries() throws -> RegistryHosts? {
+        if let registryLoginFile { try WorkerConfiguration.requireRegistryLogins(in: registryLoginFile) }
+        do { return try registryConfig.map { try RegistryHosts(try ConfigurationFile.read($0)) } } catch {
+            throw ValidationError("--registry-config: \(error)")
+        }
     }
 
     /// Applies the flags for NUMA, the Node, cgroups, pod limits, CPUs, image pulls and the machine's shutdown.

@@ -68,7 +68,9 @@ package struct RegistryHosts: Sendable {
 
     /// None of these characters needs an escape in TOML.
     private static func isURL(_ text: String) -> Bool {
-        text.wholeMatch(of: #/https?://[A-Za-z0-9.:\[\]-]+(?:/[A-Za-z0-9._~/-]*)?/#) != nil
+        let url = #/https?://(?:[A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(?::([0-9]+))?(?:/[A-Za-z0-9._~/-]*)?/#
+        guard let match = text.wholeMatch(of: url) else { return false }
+        return match.output.1.map { UInt16($0) ?? 0 } != 0
     }
 
     /// Makes the generated files below `folder` match these settings. Returns the registries for which the machine has

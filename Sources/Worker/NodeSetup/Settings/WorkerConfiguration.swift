@@ -249,6 +249,19 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
+    /// Throws unless the file has a login, and the kubelet can read every one in it.
+    package static func requireRegistryLogins(in file: String) throws {
+        // With a credential helper, `docker login` leaves the entries empty.
+        let logins = (try JSON.parse(try Files.read(file))["auths"]?.object?.members ?? []).filter { $0.value != [:] }
+        guard !logins.isEmpty else { throw WorkerError("--registry-login-file has no credentials in 'auths'") }
+        for login in logins {
+            var keyring: RegistryKeyring = RegistryKeyring()
+            keyring.add(["registry": login.value])
+            guard keyring.isEmpty else { continue }
+            throw WorkerError("--registry-login-file: 'auth' of \(login.key) is not USER:PASSWORD in Base64")
+        }
+    }
+
     /// Loads the image credential provider configuration. Throws if a plugin is not an executable in `directory`.
     package mutating func setCredentialPlugins(file: String, directory: String) throws {
         let plugins = try CredentialPluginSettings.read(try Files.text(file))
