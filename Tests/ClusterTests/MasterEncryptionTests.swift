@@ -105,6 +105,23 @@ struct MasterEncryptionTests {
         #expect(ask("\(Self.secrets)/a").hasSuffix(" 200"))
     }
 
+    @Test func `a master that has lost its keys does not serve, even if no Secret is stored`() async throws {
+        defer { Shell.remove(folder) }
+        var master = start(1)
+        defer { master.end("KILL") }
+        try await becomesReady()
+        try await makeSecret("a")
+        #expect(ask("\(Self.secrets)/a", "-X DELETE").hasSuffix(" 200"))
+        try await eventually("the keys are recorded", logs: folder) {
+            Shell.succeeds("grep -rq /tern/encryption/ \(folder)/m1/store")
+        }
+        master.end()
+        _ = Shell.run("rm \(folder)/m1/pki/encryption.yaml")
+        master = start(1)
+        try await eventually("it ends without its keys", logs: folder) { master.isGone }
+        #expect(master.log.contains("has lost its configuration"))
+    }
+
     @Test func `a cluster from before encryption encrypts once every master has the file`() async throws {
         defer { Shell.remove(folder) }
         _ = Shell.run("mkdir -p \(folder)/m1/pki")

@@ -24,6 +24,12 @@ package final class KeyCheck: Sendable {
         let check = { @Sendable () throws(MasterError) in
             do throws(MasterError) {
                 try ValueEncryption.requireKeys(replica.view(), encryption?.store.keys, encryption?.file)
+                // While no value is encrypted, only the record shows that the next Secret must be.
+                if encryption == nil, KeyAgreement.hadKeys(replica.configuration.name, replica.view()) {
+                    throw MasterError(
+                        "encryption is on, and this master has lost its configuration: copy it from another master or "
+                            + "from the backup, or run 'tern encryption enable', then restart this master")
+                }
             } catch {
                 guard acceptsUnreadable else { throw error }
                 logger.warning("\(error)")

@@ -20,6 +20,11 @@ package enum KeyAgreement {
         _ = try await store.propose(Txn(success: [.put(key(master), value)]), fence: nil)
     }
 
+    /// Whether the last configuration that this master has run with had a key.
+    package static func hadKeys(_ master: String, _ view: KVView) -> Bool {
+        view.get(key(master)).map { $0.value != JSON.array([]).serialized() } ?? false
+    }
+
     /// The masters among `masters` that have not recorded their keys.
     package static func mastersWithoutRecord(_ masters: [String], _ view: KVView) -> [String] {
         masters.filter { view.get(key($0)) == nil }
