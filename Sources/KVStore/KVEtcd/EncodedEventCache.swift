@@ -14,15 +14,30 @@ final class EncodedEventCache: Sendable {
     private struct State {
         var withoutPrevious = CacheEntry()
         var withPrevious = CacheEntry()
+        /// The fragments of the last large response, by whether they have the previous values.
+        var fragments: [Bool: (events: [KVEvent], parts: [[UInt8]])] = [:]
     }
     private let state = Mutex(State())
 
     /// Returns a `WatchResponse` without the watch's ID. `header` is called only if the events are not cached.
     func response(_ events: [KVEvent], withPrevious: Bool, _ header: () -> EtcdHeader) -> [UInt8] {
         state.withLock { state in
+            if !state.fragments.isEmpty {
+                state.fragments = state.fragments.filter { $0.value.events.isSame(as: events) }
+            }
             if withPrevious { return Self.encode(&state.withPrevious, events, withPrevious: true, header) }
             return Self.encode(&state.withoutPrevious, events, withPrevious: false, header)
         }
+    }
+
+    /// Returns the fragments of a response without the watch's ID. `make` is called only if they are not cached.
+    func fragments(_ events: [KVEvent], withPrevious: Bool, _ make: () -> [[UInt8]]) -> [[UInt8]] {
+        if let cached = state.withLock({ $0.fragments[withPrevious] }), cached.events.isSame(as: events) {
+            return cached.parts
+        }
+        let parts: [[UInt8]] = make()
+        state.withLock { $0.fragments[withPrevious] = (events, parts) }
+        return parts
     }
 
     private static func encode(

@@ -324,8 +324,8 @@ extension EtcdWatchStream {
         if canSendProgress { sendProgressAfterBarrier() }
     }
 
-    /// Sends one response, whose bytes are shared by all watches with the same events; or several fragments, if it is
-    /// large and the client wants that.
+    /// Sends one response, or several fragments if it is large and the client wants that. All watches with the same
+    /// events share the bytes.
     private func send(
         _ events: [KVEvent], _ revision: Revision, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create
     ) {
@@ -336,20 +336,27 @@ extension EtcdWatchStream {
             // Sends the shared bytes without a copy, followed by the ID of this watch as one more field.
             return whileOpen(handle) { call.send(bytes, field: Int(ResponseField.watchID), handle.id) }
         }
-        let header = service.header(revision)
-        var start = 0
+        let parts: [[UInt8]] = service.encodedEvents.fragments(events, withPrevious: request.wantsPrevious) {
+            fragments(of: events, service.header(revision), request)
+        }
+        for part in parts { whileOpen(handle) { call.send(part, field: Int(ResponseField.watchID), handle.id) } }
+    }
+
+    private func fragments(of events: [KVEvent], _ header: EtcdHeader, _ request: EtcdWatchRequest.Create) -> [[UInt8]]
+    {
+        var (parts, start): ([[UInt8]], Int) = ([], 0)
         while start < events.count {
             let end = fragmentEnd(of: events, from: start, request)
-            let part = ProtobufWriter.response(header) { writer in
-                writer.int64(ResponseField.watchID, handle.id)
-                writer.bool(ResponseField.fragment, end < events.count)
-                for event in events[start..<end] {
-                    writer.event(ResponseField.events, event, withPrevious: request.wantsPrevious)
-                }
-            }
-            whileOpen(handle) { call.send(part) }
+            parts.append(
+                ProtobufWriter.response(header) { writer in
+                    writer.bool(ResponseField.fragment, end < events.count)
+                    for event in events[start..<end] {
+                        writer.event(ResponseField.events, event, withPrevious: request.wantsPrevious)
+                    }
+                })
             start = end
         }
+        return parts
     }
 
     private var fragmentBytesMax: Int { service.configuration.requestBytesMax }
