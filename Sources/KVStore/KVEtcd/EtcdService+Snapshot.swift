@@ -184,6 +184,9 @@ private final class SnapshotStream: @unchecked Sendable {
     private func appendToSpool(_ piece: UnsafeRawBufferPointer) throws {
         let directory = service.configuration.snapshotDirectory ?? service.replica.configuration.dataDirectory
         let (existingSpool, offset) = state.withLock { ($0.spool, $0.spoolBytesWritten) }
+        if existingSpool == nil, case .unmounted(let point)? = service.replica.status.fileTrouble {
+            throw GRPCStatus(.unavailable, "a slow client's snapshot needs the disk at \(point), which is unmounted")
+        }
         let spool = try existingSpool ?? SnapshotSpool(in: directory)
         try spool.write(piece, at: offset)
         for start in stride(from: 0, to: piece.count, by: Self.pieceBytes) {

@@ -28,6 +28,8 @@ extension ReplicaLoop {
             recordDiskSpace(reading.space)
         }
         guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace else { return }
+        // The path then leads to another disk.
+        if case .unmounted? = fileWatch.trouble { return }
         let changedBytes: Int = readCore { $0.state.historySizes.totalBytes }
         guard
             now - lastDiskSpaceCheck.time >= Self.diskSpaceCheckMilliseconds
