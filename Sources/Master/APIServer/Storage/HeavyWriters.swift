@@ -12,6 +12,8 @@ package struct HeavyWriters: Sendable {
 
     private static let bytesPerSample: Int = 64 << 10
     private static let samplesMax: Int = 512
+    /// A smaller amount explains no finding, whose cause then is a client of the store itself, or long past.
+    private static let bytesMin: Int = 2 << 20
     /// Older writes do not count.
     private static let memory: Duration = .seconds(600)
 
@@ -40,7 +42,7 @@ package struct HeavyWriters: Sendable {
             sizes.max { ($0.value, $1.key) < ($1.value, $0.key) }
         }
         guard let account = largest(accounts.mapValues { $0.values.reduce(0, +) }),
-            let object = largest(accounts[account.key] ?? [:])
+            account.value >= Self.bytesMin, let object = largest(accounts[account.key] ?? [:])
         else { return nil }
         return (Writer(account: account.key, object: object.key), account.value)
     }
