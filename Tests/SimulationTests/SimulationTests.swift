@@ -145,3 +145,8 @@ func `a planted bug is found`(_ bug: PlantedBug) {
     #expect(complaints(of: bug).contains { complaint.contains($0) }, "by accident: \(complaint)")
     print("\(bug): \(report.violation ?? "not found")")
 }
+
+/// The leader's log is above its limit when the disks fill, and no member compacts early.
+@Test func `a full log takes the deletions that its full disk waits for`() {
+    #expect(Simulation.run(seed: 3_117_064, steps: 8_000).violation == nil)
+}

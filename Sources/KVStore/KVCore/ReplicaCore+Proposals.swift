@@ -205,8 +205,9 @@ extension ReplicaCore {
         // An entry needs log time (the replicated clock) and the format version from the state. `.transferring` makes
         // the caller keep the proposal for a later attempt.
         guard !isLoadingState else { return .transferring }
-        // The state database is far behind, and the log cannot be compacted until it has caught up.
-        guard raft.logBytes <= limits.fullLogBytes else { return .overloaded }
+        // The state database is far behind, and the log cannot be compacted until it has caught up. On full disks
+        // it catches up only through deletions and compactions, and growth is refused anyway.
+        guard raft.logBytes <= limits.fullLogBytes || lacksDiskSpace else { return .overloaded }
         // Raft may have made this replica leader since the last output. The call does nothing if the term is known.
         updateLogTimeSource()
         let entry = EntryFormat.entry(
