@@ -175,7 +175,12 @@ struct MasterEncryptionTests {
         // While the third master is off, its keys go out of use. Its own state still needs them.
         masters[2].end()
         #expect(ask(Self.secrets, "-X DELETE").hasSuffix(" 200"))
-        _ = Shell.run("rm \(folder)/m3/pki/encryption.yaml")
+        let keyless = """
+            apiVersion: apiserver.config.k8s.io/v1
+            kind: EncryptionConfiguration
+            resources: [{resources: [secrets], providers: [{identity: {}}]}]
+            """
+        _ = Shell.run("echo '\(keyless)' >\(folder)/m3/pki/encryption.yaml")
         masters[2] = start(3, of: 3)
         try await becomesReady(3)
         #expect(ask(Self.secrets, of: 3).hasSuffix(" 200"))
