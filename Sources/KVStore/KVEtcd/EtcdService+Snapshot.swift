@@ -185,7 +185,7 @@ private final class SnapshotStream: @unchecked Sendable {
         let directory = service.configuration.snapshotDirectory ?? service.replica.configuration.dataDirectory
         let (existingSpool, offset) = state.withLock { ($0.spool, $0.spoolBytesWritten) }
         if existingSpool == nil, case .unmounted(let point)? = service.replica.status.fileTrouble {
-            throw GRPCStatus(.unavailable, "a slow client's snapshot needs the disk at \(point), which is unmounted")
+            throw BoltError("a slow client's snapshot needs the disk at \(point), which is unmounted")
         }
         let spool = try existingSpool ?? SnapshotSpool(in: directory)
         try spool.write(piece, at: offset)
