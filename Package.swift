@@ -15,10 +15,11 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 
 /// Modules that run once or mostly wait. No request passes through them, so they are optimized for size.
 let optimizedForSize: Set<String> = [
-    "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos", "Drill",
+    "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "KernelNetwork", "chaos", "Drill",
     "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
-    "Proxy", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy", "Program", "Machine",
-    "DevCluster", "Admin", "Services", "Commands"
+    "ServiceRules", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy", "Program",
+    "Machine",
+    "DevCluster", "Admin", "Daemons", "Commands"
 ]
 
 /// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
@@ -183,26 +184,26 @@ let package = Package(
         module(
             "Sources/Net/NetHTTP",
             uses: """
-                CDeflate NetHTTP2 NetPKI NetPlaces System Logging NIOCore NIOHPACK NIOHTTP1 NIOHTTP2 NIOPosix NIOSSL
-                NIOTLS
+                CDeflate NetConnections NetHTTP2 NetPKI System Logging NIOCore NIOHPACK NIOHTTP1 NIOHTTP2 NIOPosix
+                NIOSSL NIOTLS
                 """),
         module("Sources/Net/NetHTTP2", uses: "NIOCore NIOHPACK"),
         module(
             "Sources/Net/NetGRPC",
-            uses: "NetHTTP2 NetPKI NetPlaces Protobuf NIOCore NIOHPACK NIOHTTP2 NIOPosix NIOSSL NIOTLS"),
+            uses: "NetConnections NetHTTP2 NetPKI Protobuf NIOCore NIOHPACK NIOHTTP2 NIOPosix NIOSSL NIOTLS"),
         module("Sources/Net/NetDNS"),
         module("Sources/Net/NetLoss"),
         module("Sources/Net/Protobuf"),
         module("Sources/Net/Tracing", uses: "NetHTTP NetPKI Protobuf Logging NIOCore"),
-        module("Sources/Net/NetBalancer", uses: "NetPlaces Logging NIOCore NIOPosix"),
-        module("Sources/Net/NetPlaces", uses: "NIOCore NIOPosix"),
+        module("Sources/Net/NetBalancer", uses: "NetConnections Logging NIOCore NIOPosix"),
+        module("Sources/Net/NetConnections", uses: "NIOCore NIOPosix"),
         module("Sources/Net/NetPKI", uses: "CChain System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
         // KVStore
         module("Sources/KVStore/KVCore", uses: "Raft"),
         module("Sources/KVStore/KVDisk", uses: "CSQLite KVCore Raft"),
         module(
             "Sources/KVStore/KVReplica",
-            uses: "KVCore KVDisk NetLoss NetPKI NetPlaces Raft System Logging NIOCore NIOPosix NIOSSL"),
+            uses: "KVCore KVDisk NetConnections NetLoss NetPKI Raft System Logging NIOCore NIOPosix NIOSSL"),
         module(
             "Sources/KVStore/KVEtcd",
             uses: """
@@ -295,19 +296,19 @@ let package = Package(
                 API CRI Fencing Health NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods Polling ProcessLog
                 Protobuf System Tracing Logging NIOCore NIOHTTP1
                 """),
-        module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
-        module("Sources/Worker/Network", uses: "API CLinux NetLoss System Logging"),
-        module("Sources/Worker/DNSServer", uses: "API NetDNS NetPlaces Logging NIOCore NIOPosix"),
+        module("Sources/Worker/ServiceRules", uses: "API CLinux KernelNetwork Logging"),
+        module("Sources/Worker/KernelNetwork", uses: "API CLinux NetLoss System Logging"),
+        module("Sources/Worker/DNSServer", uses: "API NetConnections NetDNS Logging NIOCore NIOPosix"),
         module(
             "Sources/Worker/NodeSetup",
             uses: """
-                API APIClient CLinux CRI DNSServer NetBalancer NetHTTP NetPKI Network NodeHost Pods Polling ProcessLog
-                Proxy System Tracing Crypto Logging NIOCore
+                API APIClient CLinux CRI DNSServer KernelNetwork NetBalancer NetHTTP NetPKI NodeHost Pods Polling
+                ProcessLog ServiceRules System Tracing Crypto Logging NIOCore
                 """),
         module(
             "Sources/Worker/NodeTrials",
             uses: """
-                API CLinux Fencing Health Kubelet NetBalancer NetDNS NetHTTP NetPKI Network NodeSetup Proxy
+                API CLinux Fencing Health KernelNetwork Kubelet NetBalancer NetDNS NetHTTP NetPKI NodeSetup ServiceRules
                 System Logging NIOCore NIOPosix
                 """),
         module(
@@ -319,56 +320,58 @@ let package = Package(
         module(
             "Sources/Worker/NetworkAgents",
             uses: """
-                API DNSServer Health NetBalancer NetDNS NetHTTP Network NodeSetup NodeTrials Pods Polling Proxy System
-                Logging NIOCore
+                API DNSServer Health KernelNetwork NetBalancer NetDNS NetHTTP NodeSetup NodeTrials Pods Polling
+                ServiceRules System Logging NIOCore
                 """),
         module(
             "Sources/Worker/NodeProxy",
             uses: """
-                API APIClient DNSServer Health Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeSetup
-                NodeTrials Polling ProcessLog Proxy System Logging NIOCore
+                API APIClient DNSServer Health KernelNetwork Kubelet NetBalancer NetHTTP NetPKI NetworkAgents NodeSetup
+                NodeTrials Polling ProcessLog ServiceRules System Logging NIOCore
                 """),
         module(
             "Sources/Worker/Worker",
             uses: """
-                API APIClient CRI Kubelet NetBalancer NetHTTP NetPKI Network NetworkAgents NodeHost NodeSetup
-                NodeTrials Pods ProcessLog Proxy Supervision System Tracing Logging NIOCore
+                API APIClient CRI KernelNetwork Kubelet NetBalancer NetHTTP NetPKI NetworkAgents NodeHost NodeSetup
+                NodeTrials Pods ProcessLog ServiceRules Supervision System Tracing Logging NIOCore
                 """),
         // The program
         module("Sources/tern/Program", uses: "API CBuild CLinux Polling System Logging"),
         module(
             "Sources/tern/Machine",
             uses: """
-                API Access Identity KVReplica LocalHosts NetBalancer NetHTTP NetPKI Network NodeHost NodeSetup Objects
-                Operations Pods Polling Program Proxy Recovery Supervision System Crypto Logging NIOCore NIOPosix
+                API Access Identity KVReplica KernelNetwork LocalHosts NetBalancer NetHTTP NetPKI NodeHost NodeSetup
+                Objects Operations Pods Polling Program Recovery ServiceRules Supervision System Crypto Logging NIOCore
+                NIOPosix
                 """),
         module(
             "Sources/tern/DevCluster",
             uses: """
-                API APIClient CLinux ChaosCore DNSServer Health Identity LocalHosts Machine NetBalancer NetHTTP NetPKI
-                Network NodeSetup NodeTrials Objects Operations Polling Program System TestCluster Crypto Logging
+                API APIClient CLinux ChaosCore DNSServer Health Identity KernelNetwork LocalHosts Machine NetBalancer
+                NetHTTP NetPKI NodeSetup NodeTrials Objects Operations Polling Program System TestCluster Crypto Logging
                 NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Admin",
             uses: """
                 API APIClient Access Adoption ChaosCore Controllers DevCluster Drill Fencing Health Identity KVCore
-                KVEtcd KVReplica LocalVolumes Machine NetBalancer NetGRPC NetHTTP NetPKI Network NodeSetup NodeTrials
-                Objects Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging NIOCore NIOPosix
+                KVEtcd KVReplica KernelNetwork LocalVolumes Machine NetBalancer NetGRPC NetHTTP NetPKI NodeSetup
+                NodeTrials Objects Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging
+                NIOCore NIOPosix
                 """),
         module(
-            "Sources/tern/Services",
+            "Sources/tern/Daemons",
             uses: """
-                API APIServer Access Admin Admission CLinux Controllers DevCluster Drill Envtest Identity KVCore KVEtcd
-                KVGateway KVReplica LocalHosts Machine Master MasterSetup Monitoring NetBalancer NetHTTP NetPKI Network
-                NodeProxy NodeSetup NodeTrials Objects Operations ProcessLog Program Raft Scheduler Supervision System
-                Tracing Worker CSpareThreads ArgumentParser Logging NIOCore NIOPosix
+                API APIServer Access Admin Admission CLinux CSpareThreads Controllers DevCluster Drill Envtest Identity
+                KVCore KVEtcd KVGateway KVReplica KernelNetwork LocalHosts Machine Master MasterSetup Monitoring
+                NetBalancer NetHTTP NetPKI NodeProxy NodeSetup NodeTrials Objects Operations ProcessLog Program Raft
+                Scheduler Supervision System Tracing Worker ArgumentParser Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Commands",
             uses: """
-                API Access Admin ChaosCore Controllers DevCluster Drill Envtest Health KVEtcd LocalHosts Machine
-                NetBalancer NetPKI NetPlaces NodeSetup Operations Program Recovery Services System TestCluster
+                API Access Admin ChaosCore Controllers Daemons DevCluster Drill Envtest Health KVEtcd LocalHosts Machine
+                NetBalancer NetConnections NetPKI NodeSetup Operations Program Recovery System TestCluster
                 ArgumentParser
                 """),
         program("Sources/tern/tern", uses: "Commands"),
@@ -427,7 +430,7 @@ let package = Package(
         tests(
             "NetTests",
             uses: """
-                NetBalancer NetDNS NetGRPC NetHTTP NetHTTP2 NetLoss NetPKI NetPlaces Protobuf TestSupport Logging
+                NetBalancer NetConnections NetDNS NetGRPC NetHTTP NetHTTP2 NetLoss NetPKI Protobuf TestSupport Logging
                 NIOCore NIOEmbedded NIOHPACK NIOHTTP1 NIOPosix NIOSSL
                 """),
         tests(
@@ -445,9 +448,9 @@ let package = Package(
         tests(
             "WorkerTests",
             uses: """
-                API APIClient CLinux CRI DNSServer Fencing Health Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI
-                NetPlaces Network NetworkAgents NodeHost NodeSetup NodeTrials PodStorage Pods Protobuf Proxy Scheduler
-                Supervision System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
+                API APIClient CLinux CRI DNSServer Fencing Health KernelNetwork Kubelet NetBalancer NetConnections
+                NetDNS NetGRPC NetHTTP NetPKI NetworkAgents NodeHost NodeSetup NodeTrials PodStorage Pods Protobuf
+                Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
                 """),
         tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program"),
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),

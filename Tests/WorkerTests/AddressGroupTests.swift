@@ -1,7 +1,7 @@
 // Which worker answers for which address of a load balancer, on a network without kernel: several groups that exchange
 // their beacons, with lost frames, dead and deaf workers.
 import API
-import Network
+import KernelNetwork
 import Testing
 
 /// Workers on one network, driven in steps of ten milliseconds.

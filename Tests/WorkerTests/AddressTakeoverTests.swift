@@ -3,11 +3,11 @@
 import API
 import CLinux
 import Glibc
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
 import NodeSetup
-import Proxy
+import ServiceRules
 import System
 import Testing
 

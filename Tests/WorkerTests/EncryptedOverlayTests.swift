@@ -2,11 +2,11 @@
 // A counter on the wire between them sees all that could be read there.
 import API
 import Glibc
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
 import NodeSetup
-import Proxy
+import ServiceRules
 import System
 import TestSupport
 import Testing

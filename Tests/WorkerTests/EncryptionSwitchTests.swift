@@ -1,6 +1,6 @@
 // The switch to and from encryption, as workers go through it that learn of each other late and in any order.
 import API
-import Network
+import KernelNetwork
 import Testing
 
 struct EncryptionSwitchTests {

@@ -1,9 +1,9 @@
 // Whether a machine's firewall drops packets of pods, and the commands that open it: as the kernel tells it, and on
 // real rule sets in namespaces of the test.
 import API
-import Network
+import KernelNetwork
 import NodeSetup
-import Proxy
+import ServiceRules
 import System
 import Testing
 

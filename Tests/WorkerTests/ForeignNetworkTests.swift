@@ -1,11 +1,11 @@
 // Networks and plugins of others on a worker: the runtime's network file that several programs write, the folder with
 // the plugins' programs, and what a worker removes once another program connects the pods.
 import API
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
 import NodeSetup
-import Proxy
+import ServiceRules
 import System
 import Testing
 

@@ -2,10 +2,10 @@
 import API
 import CLinux
 import Glibc
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
-import Proxy
+import ServiceRules
 import System
 import Testing
 

@@ -1,7 +1,7 @@
 // Messages on the wire, answers of other servers, the cache that keeps them, and the places that clients share.
 import DNSServer
+import NetConnections
 import NetDNS
-import NetPlaces
 import Testing
 
 struct ForwardedAnswerTests {

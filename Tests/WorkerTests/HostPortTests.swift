@@ -1,9 +1,9 @@
 import API
 import CRI
+import KernelNetwork
 import Logging
-import Network
 import Pods
-import Proxy
+import ServiceRules
 import Testing
 
 struct HostPortTests {

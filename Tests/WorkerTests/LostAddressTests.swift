@@ -1,8 +1,8 @@
 // A node that has other pod CIDRs than before keeps nothing of the earlier ones.
 import API
 import CRI
+import KernelNetwork
 import Kubelet
-import Network
 import NodeSetup
 import Pods
 import Synchronization

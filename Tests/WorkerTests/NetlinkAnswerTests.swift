@@ -1,7 +1,7 @@
 // The ways in which the kernel ends a netlink dump.
 import CLinux
 import Glibc
-import Network
+import KernelNetwork
 import Testing
 
 struct NetlinkAnswerTests {

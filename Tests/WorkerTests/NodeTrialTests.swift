@@ -2,11 +2,11 @@
 import API
 import Fencing
 import Health
+import KernelNetwork
 import Kubelet
-import Network
 import NodeTrials
 import Pods
-import Proxy
+import ServiceRules
 import Testing
 
 struct NodeTrialTests {

@@ -2,9 +2,9 @@
 import API
 import CLinux
 import Glibc
-import Network
+import KernelNetwork
 import NetworkAgents
-import Proxy
+import ServiceRules
 import System
 import Testing
 

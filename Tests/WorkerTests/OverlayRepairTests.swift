@@ -1,9 +1,9 @@
 // Acts of other programs on the overlay on a real kernel: routes and devices that vanish, and a tunnel of another
 // network that has the same number.
 import API
-import Network
+import KernelNetwork
 import NetworkAgents
-import Proxy
+import ServiceRules
 import System
 import Testing
 

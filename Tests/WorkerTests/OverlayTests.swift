@@ -1,5 +1,5 @@
 import API
-import Network
+import KernelNetwork
 import System
 import Testing
 

@@ -3,11 +3,11 @@ import API
 import CLinux
 import Glibc
 import Health
+import KernelNetwork
 import Logging
 import NetDNS
-import Network
 import NodeTrials
-import Proxy
+import ServiceRules
 import System
 import Testing
 

@@ -1,10 +1,10 @@
 // A worker's pings to one other machine, over links that die, delay, lose and flap.
 import API
 import APIClient
+import KernelNetwork
 import NIOCore
-import Network
 import NodeTrials
-import Proxy
+import ServiceRules
 import System
 import TestSupport
 import Testing

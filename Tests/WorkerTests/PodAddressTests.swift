@@ -1,7 +1,7 @@
 // Addresses of pods and nodes with both families, as the API shows them.
 import API
 import CRI
-import Network
+import KernelNetwork
 import NodeSetup
 import Pods
 import Testing

@@ -1,5 +1,5 @@
 // Another program damages the node's end of a pod's link on a real kernel.
-import Network
+import KernelNetwork
 import System
 import Testing
 

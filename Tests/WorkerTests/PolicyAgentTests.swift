@@ -1,11 +1,11 @@
 // Network policies at the addresses that pods have now: with masters and without them.
 import API
 import CRI
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
 import Pods
-import Proxy
+import ServiceRules
 import Synchronization
 import Testing
 

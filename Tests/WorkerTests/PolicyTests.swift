@@ -1,6 +1,6 @@
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 import Testing
 
 /// Network policies on a real kernel.

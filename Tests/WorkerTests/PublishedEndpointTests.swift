@@ -1,7 +1,7 @@
 // The Services `kubernetes` and `kube-dns` when they lead to their endpoints: the decision, and a real kernel.
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 import TestSupport
 import Testing
 

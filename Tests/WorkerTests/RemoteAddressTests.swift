@@ -1,6 +1,6 @@
 // Which targets lead to another machine. Nothing is connected here: numbers are resolved and compared.
 import API
-import Network
+import KernelNetwork
 import Testing
 
 struct RemoteAddressTests {

@@ -1,7 +1,7 @@
 // The rules of Services, as values: which endpoints, which chains, which elements, and what is left out.
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 import Testing
 
 /// Services and slices as the API shows them, and the state that they make.

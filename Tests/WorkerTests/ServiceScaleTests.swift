@@ -1,9 +1,9 @@
 // Many services: what one change costs must not depend on how many there are.
 import API
 import Glibc
+import KernelNetwork
 import Logging
-import Network
-import Proxy
+import ServiceRules
 import Testing
 
 @Suite(.serialized, .enabled(if: canMakeNamespaces, "needs root and ip"))

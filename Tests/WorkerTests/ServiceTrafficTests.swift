@@ -3,9 +3,9 @@
 import API
 import CLinux
 import Glibc
+import KernelNetwork
 import Logging
-import Network
-import Proxy
+import ServiceRules
 import System
 import TestSupport
 import Testing

@@ -1,9 +1,9 @@
 // Another program changes the content of the worker's tables or its tunnel on a real kernel, and the worker notices.
 import API
+import KernelNetwork
 import Logging
-import Network
 import NetworkAgents
-import Proxy
+import ServiceRules
 import System
 import Testing
 

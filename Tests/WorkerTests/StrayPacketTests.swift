@@ -3,7 +3,7 @@
 import CLinux
 import Glibc
 import Logging
-import Proxy
+import ServiceRules
 import Testing
 
 /// A TCP header without options.

@@ -1,9 +1,9 @@
 // What a suspected machine changes in Services: where new connections go, and which state of clients stays.
 import API
+import KernelNetwork
 import Logging
-import Network
 import NodeSetup
-import Proxy
+import ServiceRules
 import System
 import TestSupport
 import Testing

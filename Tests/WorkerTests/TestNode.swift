@@ -3,7 +3,7 @@
 import API
 import CLinux
 import Glibc
-import Network
+import KernelNetwork
 import Synchronization
 import System
 import TestSupport

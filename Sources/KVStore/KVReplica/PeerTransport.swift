@@ -7,8 +7,8 @@ import Logging
 import NIOCore
 import NIOPosix
 import NIOSSL
+import NetConnections
 import NetPKI
-import NetPlaces
 import Raft
 import Synchronization
 

@@ -6,7 +6,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
-import NetPlaces
+import NetConnections
 import Synchronization
 
 package struct BalancerConfiguration: Sendable {

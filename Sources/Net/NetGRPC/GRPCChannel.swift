@@ -2,8 +2,8 @@
 // unary call once if the call certainly did not reach the server, and never otherwise.
 import NIOCore
 import NIOHPACK
+import NetConnections
 import NetPKI
-import NetPlaces
 import Synchronization
 
 /// Calls of one server over one HTTP/2 connection.

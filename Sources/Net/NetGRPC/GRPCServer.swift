@@ -6,9 +6,9 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
+import NetConnections
 import NetHTTP2
 import NetPKI
-import NetPlaces
 import Synchronization
 
 /// Bytes received and sent on all connections of a server.

@@ -5,8 +5,8 @@
 import Logging
 import NIOCore
 import NIOPosix
+import NetConnections
 import NetDNS
-import NetPlaces
 import Synchronization
 
 final class DNSForwarder: Sendable {

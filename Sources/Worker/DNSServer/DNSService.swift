@@ -4,8 +4,8 @@
 import Logging
 import NIOCore
 import NIOPosix
+import NetConnections
 import NetDNS
-import NetPlaces
 import Synchronization
 
 /// The server's listening addresses, its domain and its upstream servers.

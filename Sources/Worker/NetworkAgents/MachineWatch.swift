@@ -2,11 +2,11 @@
 // avoid their pods without a master, and it tells the leader, which can then replace these pods early.
 import API
 import Glibc
+import KernelNetwork
 import Logging
-import Network
 import NodeSetup
 import NodeTrials
-import Proxy
+import ServiceRules
 import Synchronization
 import System
 

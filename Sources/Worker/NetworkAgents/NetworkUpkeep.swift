@@ -2,11 +2,11 @@
 // saves what the worker knows for its next start.
 import API
 import Health
+import KernelNetwork
 import Logging
-import Network
 import NodeSetup
 import NodeTrials
-import Proxy
+import ServiceRules
 
 package struct NetworkUpkeep: Sendable {
     package let configuration: WorkerConfiguration

@@ -1,8 +1,8 @@
 // Compares the machine with the tables that the node proxy has written, repairs what differs, and reports what it cannot
 // repair. `SetupCheck` does the same for the parts of the worker.
-import Network
+import KernelNetwork
 import NodeTrials
-import Proxy
+import ServiceRules
 
 /// Blocks, and is not thread-safe.
 package final class ServiceTableCheck {

@@ -2,11 +2,11 @@
 // repair. While no program changes rules or addresses, a round reads only a counter, a folder and some settings.
 import API
 import Health
+import KernelNetwork
 import Logging
-import Network
 import NodeSetup
 import NodeTrials
-import Proxy
+import ServiceRules
 
 /// Blocks, and is not thread-safe.
 final class SetupCheck {

@@ -1,10 +1,10 @@
 // Runs the trials that start in the trial pod: it asks the worker's parts what to try, and reports the outcomes.
 import API
 import Health
+import KernelNetwork
 import Logging
 import NetBalancer
 import NetDNS
-import Network
 import NodeSetup
 import NodeTrials
 

@@ -6,17 +6,17 @@ import APIClient
 import DNSServer
 import Glibc
 import Health
+import KernelNetwork
 import Kubelet
 import Logging
 import NIOCore
 import NetBalancer
 import NetHTTP
 import NetPKI
-import Network
 import NetworkAgents
 import NodeSetup
 import NodeTrials
-import Proxy
+import ServiceRules
 import Synchronization
 import System
 

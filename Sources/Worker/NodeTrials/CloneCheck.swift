@@ -2,11 +2,11 @@
 // time, fenced ones too (decision 0063).
 import API
 import Fencing
+import KernelNetwork
 import Logging
 import NIOCore
 import NetHTTP
 import NetPKI
-import Network
 import NodeSetup
 import System
 

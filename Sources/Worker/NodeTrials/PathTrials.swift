@@ -3,10 +3,10 @@
 // in doubt, and waits for all together. Attempts stay open for some rounds, so a late answer ends an outage.
 import API
 import Health
+import KernelNetwork
 import Logging
 import NetBalancer
 import NetDNS
-import Network
 
 /// What to try in a round.
 package struct TrialPlan: Sendable {

@@ -2,7 +2,7 @@
 // answered pings until then, because many networks drop them. Time passes only by the pauses between rounds, so a worker
 // that is starved of CPU becomes more patient. No I/O.
 import API
-import Network
+import KernelNetwork
 
 /// Another node, as a worker pings it.
 package struct WatchedPeer: Hashable, Sendable {

@@ -1,7 +1,7 @@
 // The other nodes whose trial pods a worker tries to reach. No I/O.
 import API
 import Health
-import Network
+import KernelNetwork
 
 package struct TrialPeer: Hashable, Sendable {
     /// Each worker tries so many others, and is tried by as many.

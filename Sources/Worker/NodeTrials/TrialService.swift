@@ -1,8 +1,8 @@
 // The Service that leads to the trial pod. It exists only in this node's rules, where it is a Service like any other, so
 // a connection to it crosses the proxy's maps, forwarding and masquerading. No I/O.
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 
 package enum TrialService {
     /// No real namespace has a dot in its name.

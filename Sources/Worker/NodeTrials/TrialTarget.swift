@@ -2,8 +2,8 @@
 import API
 import Glibc
 import Health
+import KernelNetwork
 import NetDNS
-import Network
 
 struct TrialTarget: Hashable, CustomStringConvertible {
     enum Path: Hashable {

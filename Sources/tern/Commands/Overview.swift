@@ -1,8 +1,8 @@
 // The text of `tern --help`: all commands on one screen, grouped by the three uses of Tern. The tree of commands is made
 // from the same table.
 import ArgumentParser
+import Daemons
 import Operations
-import Services
 
 enum Overview {
     struct Row: Sendable {

@@ -1,11 +1,11 @@
 // The tree of all commands, and the run of one command line: aliases, parsing, the command, and its exit code.
 import API
 import ArgumentParser
+import Daemons
 import Glibc
+import NetConnections
 import NetPKI
-import NetPlaces
 import Program
-import Services
 import System
 
 package struct Tern: AsyncParsableCommand {

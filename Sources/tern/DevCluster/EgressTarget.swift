@@ -2,10 +2,10 @@
 // the developer's own machine, whose local services assume that only local clients reach them. The developer can allow
 // exceptions with `TERN_EGRESS_ALLOW`.
 import API
+import KernelNetwork
 import NIOCore
 import NIOPosix
 import NetBalancer
-import Network
 import Program
 
 struct EgressTargets: Sendable {

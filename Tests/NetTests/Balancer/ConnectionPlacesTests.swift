@@ -1,6 +1,6 @@
 // How hosts share the places for connections of one listener.
 import NIOCore
-import NetPlaces
+import NetConnections
 import Testing
 
 struct ConnectionPlacesTests {

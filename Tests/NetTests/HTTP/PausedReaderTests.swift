@@ -1,12 +1,12 @@
 // A living peer that reads nothing keeps its stream and loses no byte of it, a dead one is noticed, and a stream that
 // was cut does not look complete.
 import Glibc
+import Logging
 import NIOCore
 import NIOPosix
 import NetBalancer
+import NetConnections
 import NetHTTP
-import NetPlaces
-import Logging
 import Synchronization
 import TestSupport
 import Testing

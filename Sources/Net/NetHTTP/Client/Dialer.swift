@@ -5,8 +5,8 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
+import NetConnections
 import NetPKI
-import NetPlaces
 
 /// Where and how to dial; connections of equal keys are interchangeable.
 struct DialKey: Hashable, Sendable {

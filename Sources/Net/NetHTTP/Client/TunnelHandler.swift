@@ -1,7 +1,7 @@
 // Opens a CONNECT tunnel through a relay (RFC 9110 §9.3.6), then removes itself from the pipeline, so that later
 // handlers talk to the target. The relay's own response is limited in size and never passed on.
 import NIOCore
-import NetPlaces
+import NetConnections
 
 final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer

@@ -2,7 +2,7 @@
 // interpreting them, and reads only while the owner wants input. Confined to its event loop.
 import NIOCore
 import NIOSSL
-import NetPlaces
+import NetConnections
 
 final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer

@@ -3,7 +3,7 @@
 // request ends.
 import NIOCore
 import NIOHTTP1
-import NetPlaces
+import NetConnections
 
 final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart

@@ -3,8 +3,8 @@
 // nor a response that the client has not read yet. Confined to its event loop.
 import NIOCore
 import NIOHPACK
+import NetConnections
 import NetHTTP2
-import NetPlaces
 
 /// Fired into each connection's pipeline when the server stops, or when its clients are to use other connections.
 struct ServerStopping: Sendable {}

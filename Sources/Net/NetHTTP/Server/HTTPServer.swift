@@ -3,8 +3,8 @@
 import Logging
 import NIOCore
 import NIOPosix
+import NetConnections
 import NetPKI
-import NetPlaces
 import Synchronization
 
 /// Why a server did not start.

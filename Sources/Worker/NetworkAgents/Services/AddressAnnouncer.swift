@@ -4,9 +4,9 @@
 // worker is busy.
 import API
 import Glibc
+import KernelNetwork
 import Logging
 import NetHTTP
-import Network
 import NodeSetup
 import Synchronization
 import System

@@ -1,11 +1,11 @@
 // Keeps the node's table for the Services `kubernetes` and `kube-dns` as `PublishedEndpoints` decides. Until the
 // Services are known it leaves the table of the last node proxy alone, so that a restart moves no traffic.
 import API
+import KernelNetwork
 import Logging
 import NetBalancer
-import Network
 import NodeSetup
-import Proxy
+import ServiceRules
 import Synchronization
 
 package final class OwnServiceAgent: Sendable {

@@ -2,11 +2,11 @@
 // Service with `healthCheckNodePort`. The answers are kube-proxy's, since balancers read them.
 import API
 import Glibc
+import KernelNetwork
 import Logging
 import NIOCore
 import NetHTTP
-import Network
-import Proxy
+import ServiceRules
 import Synchronization
 import System
 

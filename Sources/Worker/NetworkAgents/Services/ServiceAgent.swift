@@ -3,10 +3,10 @@
 // logged and the update is retried.
 import API
 import DNSServer
+import KernelNetwork
 import Logging
-import Network
 import NodeTrials
-import Proxy
+import ServiceRules
 import Synchronization
 
 /// One Service as the proxy and the DNS zone keep it.

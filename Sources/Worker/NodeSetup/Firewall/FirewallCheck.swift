@@ -1,8 +1,8 @@
 // Checks whether the machine's firewalls let pod traffic of one IP family through, and finds the commands that would
 // open them. A thrown error means that the check was inconclusive.
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 import System
 
 package struct FirewallCheck: Sendable {

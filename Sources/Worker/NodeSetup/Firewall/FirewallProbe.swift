@@ -2,8 +2,8 @@
 // work, because they jump between chains, use sets, and come from many programs. No probe leaves the machine: a chain
 // with the last priority drops every probe that the firewalls have accepted.
 import API
-import Network
-import Proxy
+import KernelNetwork
+import ServiceRules
 
 /// The directions of pod traffic that a firewall can block.
 package enum PodTrafficDirection: Hashable, Sendable, CaseIterable {

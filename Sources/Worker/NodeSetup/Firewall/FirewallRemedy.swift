@@ -2,7 +2,7 @@
 // chain that would drop the packets. If a program such as ufw manages that chain, the rule must be added through that
 // program, which would otherwise overwrite it. No I/O.
 import API
-import Network
+import KernelNetwork
 
 package struct FirewallRemedy: Hashable, Sendable {
     /// The program through which a chain must be changed.

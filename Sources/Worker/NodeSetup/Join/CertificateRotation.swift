@@ -3,10 +3,10 @@
 // event with the reason. A pending request is not replaced, because an administrator may still approve it. The two
 // certificates are renewed independently.
 import API
+import KernelNetwork
 import Logging
 import NetHTTP
 import NetPKI
-import Network
 import System
 
 /// The renewal state of one certificate.

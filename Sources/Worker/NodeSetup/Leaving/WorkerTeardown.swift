@@ -1,14 +1,14 @@
 // Removes everything that outlives the worker process: containers, containerd, the node proxy, mounts and cgroups, and
 // the devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them.
 // Data on disk stays. `tern stop` uses it.
-import NodeHost
-import System
 import CRI
 import Glibc
+import KernelNetwork
 import Logging
-import Network
+import NodeHost
 import Pods
-import Proxy
+import ServiceRules
+import System
 
 package struct WorkerTeardown {
     /// How long to wait for processes to exit after SIGKILL. One that is blocked on a dead disk or server may take

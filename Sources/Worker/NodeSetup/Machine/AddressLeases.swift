@@ -1,7 +1,7 @@
 // The addresses that Tern's CNI configuration has given to pods. The plugin `host-local` keeps a folder for each
 // network, with a file for each address in use, and removes the file when the pod's sandbox stops.
 import API
-import Network
+import KernelNetwork
 import System
 
 package struct AddressLeases: Sendable {

@@ -1,7 +1,7 @@
 // Writes the CNI configuration file that the container runtime reads. Plugins that other programs have added to it are
 // preserved.
+import KernelNetwork
 import Logging
-import Network
 import System
 
 package struct CNIConfigurationFile: Sendable {

@@ -1,8 +1,8 @@
 // The network sysctls that a node needs, as kube-proxy and other overlay networks set them.
 import API
 import Glibc
+import KernelNetwork
 import Logging
-import Network
 import System
 
 /// An integer sysctl, named by its path below `/proc/sys`.

@@ -2,7 +2,7 @@
 // pod CIDRs, and the cluster IPs of the two Services that every node serves itself. Each list has one element, or in a
 // dual-stack cluster one for IPv4 and one for IPv6. The family of the first pod CIDR is the cluster's primary family.
 import API
-import Network
+import KernelNetwork
 
 package struct NodeNetwork: Hashable, Sendable {
     /// The node's own addresses.

@@ -1,17 +1,17 @@
 // The validated configuration of a worker, which the executable builds from its flags and passes to `WorkerNode`.
 // Settings that need parsing or validation have a `set...` method, which takes the text of the flag.
-import System
 import API
 import CRI
 import Glibc
+import KernelNetwork
 import NetBalancer
 import NetHTTP
 import NetPKI
-import Network
 import NodeHost
 import Pods
 import ProcessLog
-import Proxy
+import ServiceRules
+import System
 import Tracing
 
 package struct WorkerConfiguration: Sendable {

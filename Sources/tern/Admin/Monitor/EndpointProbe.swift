@@ -3,12 +3,12 @@
 import API
 import APIClient
 import Identity
+import KernelNetwork
 import Machine
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetPKI
-import Network
 import Objects
 import Operations
 import Polling

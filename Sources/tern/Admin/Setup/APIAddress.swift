@@ -1,8 +1,8 @@
 // Checks whether the network lets the masters share an address: before it is set, and from each further machine.
 import API
 import APIClient
+import KernelNetwork
 import Machine
-import Network
 import Operations
 import Program
 

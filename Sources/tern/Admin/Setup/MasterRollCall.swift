@@ -1,13 +1,13 @@
 // Asks the listed masters in rounds, until `Founding` decides to found or to join. It looks their names up in each
 // round, because the records of new machines may appear late. It changes nothing on any machine.
 import API
+import KernelNetwork
 import Logging
 import NIOCore
 import NIOPosix
 import NetBalancer
 import NetHTTP
 import NetPKI
-import Network
 import Operations
 import Polling
 import Program

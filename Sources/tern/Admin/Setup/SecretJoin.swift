@@ -3,11 +3,11 @@
 // completes an interrupted one. It never moves data aside, and never renews the secret.
 import API
 import Glibc
+import KernelNetwork
 import Logging
 import Machine
 import NIOPosix
 import NetBalancer
-import Network
 import NodeSetup
 import Operations
 import Program

@@ -1,10 +1,10 @@
 // `tern restore`: makes this machine the only master of a new cluster, with the data of a backup.
 import Admin
 import ArgumentParser
+import Daemons
 import KVEtcd
 import Program
 import Recovery
-import Services
 
 struct RestoreCommand: DestroyingCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 // The kinds of commands. Every command is of at least one, and Tests/CommandsTests holds each to the rules of its kinds.
 import ArgumentParser
+import Daemons
 import Program
-import Services
 
 /// A command whose result a script may want to read. It has `-o json`.
 protocol ReportingCommand: AsyncParsableCommand {

@@ -1,9 +1,9 @@
 // The flags of `tern doctor` with which an operator accepts a finding, takes that back, and lists what is accepted.
 import Admin
 import ArgumentParser
+import Daemons
 import Health
 import Program
-import Services
 
 struct AcceptArguments: ParsableArguments {
     @Option(help: .init("Let a finding no longer count for the verdict, and check nothing.", valueName: "finding"))

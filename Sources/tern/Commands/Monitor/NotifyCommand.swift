@@ -1,10 +1,10 @@
 // `tern notify`: where the masters send the changes of the verdict, and their sign of life (decision 0085).
 import Admin
 import ArgumentParser
+import Daemons
 import Health
 import Operations
 import Program
-import Services
 
 extension NoticeFormat: ExpressibleByArgument {}
 

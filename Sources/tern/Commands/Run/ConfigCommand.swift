@@ -1,10 +1,10 @@
 // `tern config`: shows and changes the flags that the cluster keeps for its masters and workers (decision 0062).
 import Admin
 import ArgumentParser
+import Daemons
 import Operations
 import Program
 import Recovery
-import Services
 import System
 
 extension ClusterConfig.Scope: ExpressibleByArgument {

@@ -1,8 +1,8 @@
 // `tern init`: makes this machine the first master of a cluster, and prints the join commands.
 import Admin
 import ArgumentParser
+import Daemons
 import Program
-import Services
 
 struct InitCommand: ReportingCommand, PassesFlags {
     static let configuration = CommandConfiguration(

@@ -1,13 +1,13 @@
 // `tern join`: makes this machine a worker or a further master of a cluster.
 import Admin
 import ArgumentParser
+import Daemons
 import Machine
 import NetBalancer
 import NodeSetup
 import Operations
 import Program
 import Recovery
-import Services
 
 struct JoinCommand: ReportingCommand, DestroyingCommand, PassesFlags {
     static let configuration = CommandConfiguration(

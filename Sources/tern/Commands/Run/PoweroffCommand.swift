@@ -1,8 +1,8 @@
 // `tern poweroff`: switches the whole cluster off.
 import Admin
 import ArgumentParser
+import Daemons
 import Program
-import Services
 
 struct PoweroffCommand: DestroyingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,8 +1,8 @@
 // `tern reboot`: reboots machines one at a time.
 import Admin
 import ArgumentParser
+import Daemons
 import Program
-import Services
 
 struct RebootCommand: DestroyingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,9 +1,9 @@
 // `tern turn`: the cluster's one turn, which whoever takes a machine out of service holds (decision 0080).
 import Admin
 import ArgumentParser
+import Daemons
 import Health
 import Program
-import Services
 
 struct TurnCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,9 +1,9 @@
 // `tern dev`, with `up` and `down`: the development cluster of this directory.
 import ArgumentParser
+import Daemons
 import DevCluster
 import Glibc
 import Program
-import Services
 import System
 
 struct DevelopmentCommand: ParsableCommand {

@@ -1,9 +1,9 @@
 // `tern test assets`: writes a folder that makes envtest start Tern. `EnvtestCommand` is what its scripts run.
 import ArgumentParser
 import Controllers
+import Daemons
 import Envtest
 import Program
-import Services
 import System
 
 struct TestAssetsCommand: ActingCommand {

@@ -1,7 +1,7 @@
 // The loop of `tern address`. It takes part in the election for the shared address, follows its device, and reports
 // each second whether this machine could hold the address.
 import API
-import Network
+import KernelNetwork
 import Operations
 import Program
 import System

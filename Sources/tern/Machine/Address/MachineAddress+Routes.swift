@@ -3,8 +3,8 @@
 import API
 import CLinux
 import Glibc
+import KernelNetwork
 import NIOCore
-import Network
 import Operations
 import Program
 

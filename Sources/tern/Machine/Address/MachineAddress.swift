@@ -1,7 +1,7 @@
 // This machine's name and address, which `tern init` and `tern join` use unless the operator gives others.
 import API
 import Glibc
-import Network
+import KernelNetwork
 import NodeSetup
 import Operations
 import Program

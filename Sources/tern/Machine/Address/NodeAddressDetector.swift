@@ -2,9 +2,9 @@
 // worker restarts, because its certificate, the overlay and the Node contain the address. Pods keep running meanwhile.
 import API
 import Glibc
+import KernelNetwork
 import Logging
 import NetBalancer
-import Network
 import Operations
 import System
 

@@ -2,9 +2,9 @@
 // the masters, so no status reveals a firewall that blocks the opposite direction, or the tunnel between workers.
 import API
 import Glibc
+import KernelNetwork
 import NIOCore
 import NIOPosix
-import Network
 import Operations
 
 package enum PortProbe {

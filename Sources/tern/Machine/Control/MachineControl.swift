@@ -2,13 +2,13 @@
 // server has authorized and audited the request. Each fault ends by a timer of this machine.
 import API
 import Glibc
+import KernelNetwork
 import Logging
 import NIOCore
 import NIOPosix
 import NetHTTP
-import Network
 import Program
-import Proxy
+import ServiceRules
 import Synchronization
 import System
 

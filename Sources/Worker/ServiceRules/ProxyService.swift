@@ -2,7 +2,7 @@
 // dropped, and so are special ones (`isSpecial`: unspecified, loopback, link-local and multicast). A dual-stack Service
 // becomes two values, one for each IP family.
 import API
-import Network
+import KernelNetwork
 
 /// A protocol that can be forwarded.
 package enum TransportProtocol: String, Hashable, Comparable, Sendable {

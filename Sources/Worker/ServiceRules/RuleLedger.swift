@@ -1,7 +1,7 @@
 // Mirrors the contents of the kernel's Service table, and computes the transaction for a change of some Services. If
 // two Services claim the same address and port, the first one wins, and the other takes over when it is gone. No I/O.
 import API
-import Network
+import KernelNetwork
 
 /// A Service's claim to a map key. If several Services claim the same key, the smallest claim wins.
 struct MapClaim: Hashable, Comparable {

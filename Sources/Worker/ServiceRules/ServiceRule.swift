@@ -2,7 +2,7 @@
 // chains.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 /// An address and port to which packets are forwarded.
 package struct ServiceTarget: Hashable, Comparable, Sendable, CustomStringConvertible {

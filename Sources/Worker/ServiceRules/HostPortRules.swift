@@ -2,7 +2,7 @@
 // change. Host ports do not apply to the Service addresses that the node answers itself, although these are local
 // addresses.
 import API
-import Network
+import KernelNetwork
 
 /// A host port of one pod.
 package struct HostPortRule: Hashable, Sendable {

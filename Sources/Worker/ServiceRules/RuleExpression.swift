@@ -2,7 +2,7 @@
 // are encoded as the `nft` program encodes them, so that `nft list ruleset` can print the rules.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 /// An nftables verdict. `returnFromChain` is `return`.
 package enum Verdict: Hashable, Sendable {

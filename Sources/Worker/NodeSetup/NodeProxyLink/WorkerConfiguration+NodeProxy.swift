@@ -1,8 +1,8 @@
 // The part of a worker's configuration that its node proxy needs. It is one argument of the node proxy's command line,
 // so a worker sees from the command line whether the running node proxy still fits.
 import API
+import KernelNetwork
 import NetBalancer
-import Network
 
 extension WorkerConfiguration {
     package var nodeProxySettings: String {

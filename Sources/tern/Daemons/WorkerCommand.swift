@@ -3,11 +3,11 @@ import API
 import ArgumentParser
 import DevCluster
 import Glibc
+import KernelNetwork
 import Logging
 import Machine
 import NIOPosix
 import NetBalancer
-import Network
 import NodeSetup
 import NodeTrials
 import Operations

@@ -3,7 +3,7 @@
 // because it would capture the next connection from the same source port. An answered TCP or SCTP connection is never
 // stale, and a change of traffic policy leaves all flows alone. No I/O.
 import API
-import Network
+import KernelNetwork
 
 package struct StaleFlows: Sendable {
     private struct Frontend: Hashable {

@@ -1,7 +1,7 @@
 // Keeps the nftables tables that the worker writes as whole scripts. It remembers each table's image with what the
 // kernel made of it, and writes the image again when the table differs. Tables of other programs are never read.
 import API
-import Network
+import KernelNetwork
 import Synchronization
 
 package final class KeptTables: Sendable {

@@ -3,7 +3,7 @@
 import API
 import Glibc
 import NetBalancer
-import Proxy
+import ServiceRules
 import System
 
 /// The worker tells its node proxy these things.

@@ -1,7 +1,7 @@
 // Generates the nftables table that enforces NetworkPolicies for this node's pods, one per IP family. A pod without an
 // entry is unrestricted. The node's own processes can reach all its pods, which probes need, and replies always pass.
 import API
-import Network
+import KernelNetwork
 
 package enum PolicyScript {
     package static let table = "tern-policies"

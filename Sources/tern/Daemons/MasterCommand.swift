@@ -9,6 +9,7 @@ import CLinux
 import Glibc
 import Identity
 import KVReplica
+import KernelNetwork
 import LocalHosts
 import Logging
 import Machine
@@ -18,7 +19,6 @@ import Monitoring
 import NIOCore
 import NIOPosix
 import NetHTTP
-import Network
 import NodeSetup
 import Operations
 import Program

@@ -1,8 +1,8 @@
 // The flags that leave parts of the pod network (overlay, NetworkPolicies, service proxy) to another program, and
 // those that protect it. `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
+import KernelNetwork
 import MasterSetup
-import Network
 
 struct NetworkArguments: ParsableArguments {
     @Option(

@@ -1,5 +1,5 @@
 // The value of one key in the proxy's nftables maps, and its conversion to the kernel's elements.
-import Network
+import KernelNetwork
 
 package enum MapValue: Hashable, Sendable {
     /// The key is an element of a set and has no value.

@@ -1,7 +1,7 @@
 // The field types from which the keys of nftables sets and maps are built, with the type numbers that the `nft` program
 // uses.
 import API
-import Network
+import KernelNetwork
 
 enum KeyPart {
     /// An IP address, a protocol number (TCP, UDP or SCTP), and a port.

@@ -2,7 +2,7 @@
 // program has changed the table. Elements that packets add, as for session affinity, are left out.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 package struct TableID: Hashable, Sendable, CustomStringConvertible {
     package var family: IPFamily

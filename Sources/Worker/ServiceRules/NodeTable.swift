@@ -2,7 +2,7 @@
 // worker's ports, so that ports 443 and 53 stay free for other programs, or to their endpoints. It also blocks other
 // machines and pods from 127.0.0.1. A second table drops packets that a pod sends with a spoofed source address.
 import API
-import Network
+import KernelNetwork
 
 /// A Service that this node answers itself, and the local port that serves it.
 package struct LocalService: Hashable, Sendable {

@@ -3,7 +3,7 @@
 // a verdict changes, but not when an address in a map does.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 package struct SpreadChain: Hashable, Comparable, Sendable {
     /// The kind of address at which a connection arrived. Connections to external addresses and node ports are

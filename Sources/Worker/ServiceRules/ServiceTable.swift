@@ -3,7 +3,7 @@
 // expect.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 /// The table's maps and sets that hold per-Service elements.
 package enum ServiceMap: String, CaseIterable, Sendable {

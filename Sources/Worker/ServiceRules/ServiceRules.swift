@@ -3,7 +3,7 @@
 // source ranges or `externalTrafficPolicy: Local` need their own chains. Reserved addresses and ports are left out. No
 // I/O.
 import API
-import Network
+import KernelNetwork
 
 /// The key of an element in any of the table's maps. Fields that the map does not use are ignored.
 package struct MapKey: Hashable, Comparable, Sendable {

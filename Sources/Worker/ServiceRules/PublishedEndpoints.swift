@@ -2,7 +2,7 @@
 // API goes to the masters only for a foreign policy engine, which judges a packet by the published endpoints. The node
 // answers everything else itself. No I/O.
 import API
-import Network
+import KernelNetwork
 
 package struct PublishedEndpoints: Sendable {
     private static let (apiKey, dnsKey): (String, String) = ("default/kubernetes", "kube-system/kube-dns")

@@ -2,7 +2,7 @@
 // so it carries a compiled script to the node, and restores a table. Expressions and user data are copied, never
 // parsed. It has chains, sets and rules; Tern's tables have no other objects.
 import CLinux
-import Network
+import KernelNetwork
 
 package struct TableImage: Sendable {
     private typealias Attributes = ArraySlice<UInt8>

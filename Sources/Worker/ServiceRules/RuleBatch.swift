@@ -3,7 +3,7 @@
 // machine before each command and so takes 0.1 s with 10,000 Services. No I/O.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 package struct RuleBatch {
     /// The maximum number of set elements per message. Attribute lengths have only 16 bits, and one element can contain

@@ -2,7 +2,7 @@
 // crashes on some that newer versions have written. So it only ever runs in an empty network namespace, and the tables
 // that it makes there are copied to the node over netlink. It is loaded at run time, so that masters do not need it.
 import Glibc
-import Network
+import KernelNetwork
 
 /// The library cannot be loaded, a script was refused, or a table cannot be copied.
 package enum NFTablesError: Error, Sendable, Hashable, CustomStringConvertible {

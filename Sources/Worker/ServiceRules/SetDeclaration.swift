@@ -1,7 +1,7 @@
 // Encodes the declarations of the sets and maps in the proxy's nftables table, and their elements.
 import API
 import CLinux
-import Network
+import KernelNetwork
 
 struct SetDeclaration {
     /// The type of a map's values; `none` declares a set.

@@ -2,8 +2,8 @@
 // transaction. If the kernel refuses it, or another program has changed the table, the whole table is rewritten in one
 // transaction.
 import API
+import KernelNetwork
 import Logging
-import Network
 
 package final class RuleKeeper {
     /// How long a chain that nothing refers to stays before it is deleted.

@@ -1,7 +1,7 @@
 // All services and endpoints of one address family that the proxy knows, and which services changed since the last
 // update, so that a change of one endpoint does not touch the others. No I/O.
 import API
-import Network
+import KernelNetwork
 
 package struct ServiceState: Sendable {
     /// The Services by key, which is `namespace/name`.
