@@ -16,7 +16,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. No request passes through them, so they are optimized for size.
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "KernelNetwork", "chaos", "Drill",
-    "Fencing", "Adoption", "Recovery", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
+    "Fencing", "Adoption", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
     "ServiceRules", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy", "Program",
     "Machine",
     "DevCluster", "Admin", "Daemons", "Commands"
@@ -229,10 +229,7 @@ let package = Package(
         module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
-        module("Sources/Master/Operations", uses: "API Fencing Health LocalVolumes System Crypto"),
-        module(
-            "Sources/Master/Recovery",
-            uses: "API Fencing Health KVCore Kinds LocalVolumes Objects Operations System Crypto"),
+        module("Sources/Master/Operations", uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Identity",
@@ -259,8 +256,8 @@ let package = Package(
             "Sources/Master/Monitoring",
             uses: """
                 API APIServer Access CDashboard Controllers Health Identity KVCore KVReplica Kinds LeaderWork
-                MasterSetup NetHTTP NetPKI Objects Operations Polling Raft Recovery Scheduler System WhatIf Logging
-                NIOCore NIOPosix
+                MasterSetup NetHTTP NetPKI Objects Operations Polling Raft Scheduler System WhatIf Logging NIOCore
+                NIOPosix
                 """),
         module(
             "Sources/Master/Serving",
@@ -279,7 +276,7 @@ let package = Package(
             uses: """
                 API APIClient APIServer Access Admission Controllers Encryption Health Identity KVCore KVEtcd KVReplica
                 Kinds LeaderWork MasterSetup Membership Monitoring NetGRPC NetHTTP NetPKI Objects Operations ProcessLog
-                Raft Recovery Scheduler Serving Tracing Logging NIOCore
+                Raft Scheduler Serving Tracing Logging NIOCore
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
@@ -341,8 +338,7 @@ let package = Package(
             "Sources/tern/Machine",
             uses: """
                 API Access Identity KVReplica KernelNetwork LocalHosts NetBalancer NetHTTP NetPKI NodeHost NodeSetup
-                Objects Operations Pods Polling Program Recovery ServiceRules Supervision System Crypto Logging NIOCore
-                NIOPosix
+                Objects Operations Pods Polling Program ServiceRules Supervision System Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/DevCluster",
@@ -356,8 +352,8 @@ let package = Package(
             uses: """
                 API APIClient Access Adoption ChaosCore Controllers DevCluster Drill Fencing Health Identity KVCore
                 KVEtcd KVReplica KernelNetwork LocalVolumes Machine NetBalancer NetGRPC NetHTTP NetPKI NodeSetup
-                NodeTrials Objects Operations Polling Program Protobuf Raft Recovery System WhatIf Crypto Logging
-                NIOCore NIOPosix
+                NodeTrials Objects Operations Polling Program Protobuf Raft System WhatIf Crypto Logging NIOCore
+                NIOPosix
                 """),
         module(
             "Sources/tern/Daemons",
@@ -371,8 +367,7 @@ let package = Package(
             "Sources/tern/Commands",
             uses: """
                 API Access Admin ChaosCore Controllers Daemons DevCluster Drill Envtest Health KVEtcd LocalHosts Machine
-                NetBalancer NetConnections NetPKI NodeSetup Operations Program Recovery System TestCluster
-                ArgumentParser
+                NetBalancer NetConnections NetPKI NodeSetup Operations Program System TestCluster ArgumentParser
                 """),
         program("Sources/tern/tern", uses: "Commands"),
         // Chaos
@@ -395,7 +390,7 @@ let package = Package(
             "chaos/ClusterSimulation",
             uses: """
                 API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet LeaderWork NetHTTP NetPKI
-                NodeHost Objects Pods Raft Recovery Scheduler System ArgumentParser HeapModule Logging NIOCore
+                NodeHost Objects Operations Pods Raft Scheduler System ArgumentParser HeapModule Logging NIOCore
                 """, replacing: virtualized),
         program(
             "chaos/chaos",
@@ -454,7 +449,7 @@ let package = Package(
                 """),
         tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program"),
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
-        tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Raft Recovery"),
+        tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Raft"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),

@@ -1,7 +1,6 @@
 // A cluster's secret: what is accepted as one, what follows from it, and which answers it believes.
 import API
 import Operations
-import Recovery
 import Testing
 
 @Suite struct ClusterSecretTests {

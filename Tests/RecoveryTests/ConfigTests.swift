@@ -2,7 +2,6 @@
 import API
 import Foundation
 import Operations
-import Recovery
 import Testing
 
 @Suite struct ConfigTests {

@@ -1,6 +1,6 @@
 // Which pods a drain evicts, which it leaves, and when a budget stops it.
 import API
-import Recovery
+import Operations
 import Synchronization
 import Testing
 

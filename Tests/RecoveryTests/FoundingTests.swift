@@ -1,8 +1,8 @@
 // Whether a machine with a secret founds, joins or waits: single cases, and seeded runs in which machines start, crash
 // and lose their disks between any two answers. SEED=n repeats one run.
 import Foundation
+import Operations
 import Raft
-import Recovery
 import Testing
 
 /// Machines that run `tern join --secret-file`. Each event is one step of one machine.

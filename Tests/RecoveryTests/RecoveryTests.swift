@@ -5,7 +5,6 @@ import KVCore
 import LocalVolumes
 import Objects
 import Operations
-import Recovery
 import Testing
 
 @Suite struct RecoveryTests {

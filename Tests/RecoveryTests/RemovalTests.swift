@@ -1,6 +1,6 @@
 // The rules of `tern remove`: which machine may leave, and which files are erased.
 import API
-import Recovery
+import Operations
 import Testing
 
 @Suite struct RemovalTests {

@@ -1,30 +1,29 @@
 // Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
 // The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
-import Encryption
-import Identity
-import LeaderWork
-import MasterSetup
-import Membership
-import Monitoring
-import Operations
 import API
 import APIClient
 import APIServer
 import Access
 import Admission
 import Controllers
+import Encryption
+import Identity
 import KVCore
 import KVEtcd
 import KVReplica
 import Kinds
+import LeaderWork
 import Logging
+import MasterSetup
+import Membership
+import Monitoring
 import NIOCore
 import NetGRPC
 import NetHTTP
 import NetPKI
+import Operations
 import ProcessLog
 import Raft
-import Recovery
 import Serving
 import Synchronization
 import Tracing

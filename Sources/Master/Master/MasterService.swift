@@ -21,7 +21,6 @@ import Objects
 import Operations
 import ProcessLog
 import Raft
-import Recovery
 import Serving
 import Synchronization
 

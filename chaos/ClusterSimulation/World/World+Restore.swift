@@ -1,7 +1,7 @@
 // A restore while the workers run on. The shipped `Generation` and `RestoredObjects` make the new store.
 import API
 import KVCore
-import Recovery
+import Operations
 
 extension World {
     func restore(_ number: Int, after time: Milliseconds) async {

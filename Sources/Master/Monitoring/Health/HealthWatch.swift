@@ -12,8 +12,8 @@ import NIOCore
 import NetHTTP
 import NetPKI
 import Objects
+import Operations
 import Raft
-import Recovery
 import Synchronization
 import System
 

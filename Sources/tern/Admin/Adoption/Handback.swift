@@ -7,9 +7,9 @@ import APIClient
 import Adoption
 import KVCore
 import KVReplica
+import Operations
 import Program
 import Raft
-import Recovery
 import System
 
 struct Handback {

@@ -15,7 +15,6 @@ import NetPKI
 import Operations
 import Program
 import Protobuf
-import Recovery
 import System
 
 struct WayBack {

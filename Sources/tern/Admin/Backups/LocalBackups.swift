@@ -9,7 +9,6 @@ import Machine
 import Operations
 import Polling
 import Program
-import Recovery
 import System
 
 package struct LocalBackups {

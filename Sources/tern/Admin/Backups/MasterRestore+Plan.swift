@@ -10,7 +10,6 @@ import Machine
 import Objects
 import Operations
 import Program
-import Recovery
 import System
 
 extension MasterRestore {

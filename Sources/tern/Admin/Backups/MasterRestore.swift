@@ -13,7 +13,6 @@ import Machine
 import NodeSetup
 import Operations
 import Program
-import Recovery
 import System
 
 package struct MasterRestore {

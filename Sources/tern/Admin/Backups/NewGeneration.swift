@@ -4,8 +4,8 @@ import Fencing
 import KVCore
 import KVReplica
 import Objects
+import Operations
 import Program
-import Recovery
 
 extension Generation {
     /// The amount that raises `revision` to a generation that begins now.

@@ -8,7 +8,6 @@ import Machine
 import Operations
 import Program
 import Raft
-import Recovery
 
 extension OriginalCluster {
     static let takeOverCommand: String = "tern restore --original-is-gone"

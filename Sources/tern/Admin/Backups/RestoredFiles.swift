@@ -2,7 +2,6 @@
 // comes from the backup; if the backup lacks it too, the restore is refused before it changes anything.
 import Operations
 import Program
-import Recovery
 import System
 
 struct RestoredFiles {

@@ -5,7 +5,6 @@ import Identity
 import Machine
 import Objects
 import Operations
-import Recovery
 
 extension ClusterMachines {
 

@@ -8,7 +8,6 @@ import Machine
 import Operations
 import Polling
 import Program
-import Recovery
 
 package struct ConfigRollout {
 

@@ -6,7 +6,6 @@ import Health
 import NIOCore
 import Operations
 import Program
-import Recovery
 
 package struct ClusterNotices {
     private typealias Slot = NoticeSettings.Slot

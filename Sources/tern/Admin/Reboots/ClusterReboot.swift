@@ -8,7 +8,6 @@ import Machine
 import Operations
 import Polling
 import Program
-import Recovery
 import System
 
 package struct ClusterReboot {

@@ -7,7 +7,6 @@ import Machine
 import Operations
 import Polling
 import Program
-import Recovery
 import System
 
 struct RebootSteps: RolloutOperation {

@@ -6,7 +6,6 @@ import Controllers
 import Health
 import Operations
 import Program
-import Recovery
 
 extension ClusterTarget {
     package func replacement(of name: String, consent: Consent) async throws -> CommandReport {

@@ -5,7 +5,6 @@ import Glibc
 import Machine
 import Operations
 import Program
-import Recovery
 import System
 
 extension MachineRemoval {

@@ -7,7 +7,6 @@ import Identity
 import Machine
 import Operations
 import Program
-import Recovery
 import System
 
 package struct FirstMaster {

@@ -6,8 +6,8 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
+import Operations
 import Program
-import Recovery
 
 struct FoundingPost: HTTPService {
     private static let connectionsMax: Int = 256

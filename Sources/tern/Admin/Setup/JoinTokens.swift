@@ -9,7 +9,6 @@ import NetHTTP
 import NodeSetup
 import Operations
 import Program
-import Recovery
 
 package struct JoinTokens {
     private let target: ClusterTarget

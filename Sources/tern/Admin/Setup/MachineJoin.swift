@@ -13,7 +13,6 @@ import NodeSetup
 import Operations
 import Program
 import Raft
-import Recovery
 
 package struct MachineJoin {
     /// nil: the machine's own.

@@ -3,7 +3,6 @@ import Machine
 import NodeSetup
 import Operations
 import Program
-import Recovery
 
 extension MachineServices {
     /// Makes this master's machine a worker too, with a service of its own. It is idempotent. `options` are flags of

@@ -15,7 +15,6 @@ import NodeSetup
 import Operations
 import Polling
 import Program
-import Recovery
 import System
 
 struct MasterJoin {

@@ -11,7 +11,6 @@ import NetPKI
 import Operations
 import Polling
 import Program
-import Recovery
 
 struct MasterRollCall: Sendable {
     struct NotListed: Error, CustomStringConvertible {

@@ -11,7 +11,6 @@ import NetBalancer
 import NodeSetup
 import Operations
 import Program
-import Recovery
 import System
 
 package struct SecretJoin {

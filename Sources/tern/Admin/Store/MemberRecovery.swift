@@ -4,9 +4,9 @@ import API
 import Glibc
 import KVCore
 import KVReplica
+import Operations
 import Program
 import Raft
-import Recovery
 import System
 
 package struct MemberRecovery {

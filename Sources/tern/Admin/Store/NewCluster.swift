@@ -5,9 +5,9 @@ import Identity
 import KVCore
 import KVEtcd
 import KVReplica
+import Operations
 import Program
 import Raft
-import Recovery
 
 package struct NewCluster {
     package let name: String

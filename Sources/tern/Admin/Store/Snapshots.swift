@@ -7,7 +7,6 @@ import KVReplica
 import NetPKI
 import Operations
 import Program
-import Recovery
 import System
 
 package enum Snapshots {

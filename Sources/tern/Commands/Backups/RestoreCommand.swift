@@ -3,8 +3,8 @@ import Admin
 import ArgumentParser
 import Daemons
 import KVEtcd
+import Operations
 import Program
-import Recovery
 
 struct RestoreCommand: DestroyingCommand {
     static let configuration = CommandConfiguration(

@@ -4,7 +4,6 @@ import ArgumentParser
 import Daemons
 import Operations
 import Program
-import Recovery
 import System
 
 extension ClusterConfig.Scope: ExpressibleByArgument {

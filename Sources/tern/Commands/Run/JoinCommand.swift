@@ -7,7 +7,6 @@ import NetBalancer
 import NodeSetup
 import Operations
 import Program
-import Recovery
 
 struct JoinCommand: ReportingCommand, DestroyingCommand, PassesFlags {
     static let configuration = CommandConfiguration(

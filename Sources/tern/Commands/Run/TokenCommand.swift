@@ -7,7 +7,6 @@ import Machine
 import NodeSetup
 import Operations
 import Program
-import Recovery
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -5,7 +5,6 @@ import NodeSetup
 import Operations
 import Pods
 import Program
-import Recovery
 import System
 
 package struct OrderService: Sendable {

@@ -4,7 +4,6 @@ import API
 import Glibc
 import Operations
 import Program
-import Recovery
 import Synchronization
 
 package struct RunningConfig: Sendable {

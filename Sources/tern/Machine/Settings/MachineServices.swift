@@ -4,7 +4,6 @@ import Glibc
 import LocalHosts
 import Operations
 import Program
-import Recovery
 import System
 
 package struct MachineServices {

@@ -1,7 +1,7 @@
 // Reads the words of a secret from a file or from standard input (`-`).
 import Glibc
+import Operations
 import Program
-import Recovery
 import System
 
 package enum SecretFile {

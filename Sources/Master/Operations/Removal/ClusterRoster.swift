@@ -1,7 +1,6 @@
 // Decides whether a machine may be removed or replaced, and in which way (decision 0061). A machine is a master, a
 // node, or both under one name. No I/O.
 import API
-import Operations
 
 package struct ClusterRoster: Sendable {
     package struct Master: Hashable, Sendable {

@@ -2,7 +2,6 @@
 // restarts the machines. No I/O.
 import API
 import Objects
-import Operations
 
 package struct ConfigStanding: Hashable, Sendable {
     package enum State: String, Sendable {

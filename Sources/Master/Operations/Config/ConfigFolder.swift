@@ -3,7 +3,6 @@
 // whatever ends that process, the next one has `current` again.
 import API
 import Objects
-import Operations
 import System
 
 package struct ConfigFolder: Sendable {

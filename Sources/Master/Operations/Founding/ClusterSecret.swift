@@ -4,7 +4,6 @@
 import API
 import Crypto
 import FoundationEssentials
-import Operations
 
 /// Why a text is no secret. It never repeats the text.
 package enum ClusterSecretError: Error, Hashable, CustomStringConvertible {

@@ -2,7 +2,6 @@
 // step that cannot be undone and is deleted last, so a repeated command needs none of the erased files.
 import API
 import Objects
-import Operations
 import System
 
 package struct Departure: Hashable, Sendable {

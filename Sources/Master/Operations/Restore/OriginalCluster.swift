@@ -1,7 +1,6 @@
 // What a restored copy knows about the cluster that it was copied from. The record is a key of the store outside the
 // API, and exists until the operator declares the original gone. No I/O.
 import API
-import Operations
 
 package struct OriginalCluster: Hashable, Sendable {
     package static let key: String = "/tern/restore/original"

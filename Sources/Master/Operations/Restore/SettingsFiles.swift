@@ -1,6 +1,5 @@
 // The files that a master's flags name and that it reads at its start. A backup saves them, because a master cannot
 // start without them. No I/O.
-import Operations
 
 package enum SettingsFiles {
     /// The folder of a backup below which each file has its own path.

@@ -5,7 +5,6 @@ import Fencing
 import KVCore
 import LocalVolumes
 import Objects
-import Operations
 
 package struct UnreadableObject: Error, CustomStringConvertible {
     package let description: String
