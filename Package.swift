@@ -17,7 +17,8 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "KernelNetwork", "chaos", "Drill",
     "Fencing", "Adoption", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
-    "ServiceRules", "Simulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy", "Program",
+    "ServiceRules", "StoreSimulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy",
+    "Program",
     "Machine",
     "DevCluster", "Admin", "Daemons", "Commands"
 ]
@@ -26,7 +27,7 @@ let optimizedForSize: Set<String> = [
 let noOptimizer = ["-Onone", "-no-emit-module-separately-wmo"]
 
 /// The modules that the quick build optimizes: every write passes through them, and the simulations consist of them.
-let alwaysOptimized: Set<String> = ["Raft", "KVCore", "Simulation"]
+let alwaysOptimized: Set<String> = ["Raft", "KVCore", "StoreSimulation"]
 
 /// The tests of these modules reach their internal types, so that those need not be open to other modules.
 let testedFromInside: Set<String> = ["Admin", "Commands"]
@@ -61,7 +62,7 @@ let staticRuntime: LinkerSetting = .unsafeFlags(
         "-lswiftSynchronization"
     ])
 
-/// The functions that `chaos/CVirtual` replaces in the program `tern-sim`.
+/// The functions that `chaos/Simulation/CVirtual` replaces in the program `tern-sim`.
 let virtualized = [
     "clock_gettime", "swift_stdlib_random", "swift_dispatchEnqueueGlobal", "swift_dispatchEnqueueWithDeadline"
 ]
@@ -123,7 +124,7 @@ let package = Package(
     products: [
         .executable(name: "tern", targets: ["tern", "CBuildStamp", "COldLibraries"]),
         .executable(name: "chaos", targets: ["chaos"]),
-        .executable(name: "tern-store-sim", targets: ["StoreSimulation", "COldLibraries"]),
+        .executable(name: "tern-store-sim", targets: ["tern-store-sim", "COldLibraries"]),
         .executable(name: "tern-sim", targets: ["ClusterSimulation"]),
         .executable(name: "bench", targets: ["bench"])
     ],
@@ -370,24 +371,25 @@ let package = Package(
                 NetBalancer NetConnections NetPKI NodeSetup Operations Program System TestCluster ArgumentParser
                 """),
         program("Sources/tern/tern", uses: "Commands"),
-        // Chaos
-        module("chaos/ChaosCore", uses: "System"),
-        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI Polling System NIOCore NIOPosix"),
-        module("chaos/Envtest", uses: "API NetHTTP System Logging NIOCore"),
+        // Test tools
+        module("Sources/TestTools/ChaosCore", uses: "System"),
         module(
-            "chaos/LocalHosts", uses: "API CLinux ChaosCore NodeSetup Operations Polling System NIOCore",
+            "Sources/TestTools/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI Polling System NIOCore NIOPosix"),
+        module("Sources/TestTools/Envtest", uses: "API NetHTTP System Logging NIOCore"),
+        module(
+            "Sources/TestTools/LocalHosts", uses: "API CLinux ChaosCore NodeSetup Operations Polling System NIOCore",
             embedded: "host.sh"),
         module(
-            "chaos/TestCluster",
+            "Sources/TestTools/TestCluster",
             uses: """
                 API APIClient ChaosCore LocalHosts NetBalancer NetHTTP NetPKI NodeSetup Pods Polling System Logging
                 NIOCore NIOHTTP1 NIOPosix
                 """),
-        module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft HeapModule"),
-        program("chaos/StoreSimulation", uses: "Simulation"),
-        .target(name: "CVirtual", path: "chaos/CVirtual"),
+        module("chaos/Simulation/StoreSimulation", uses: "CSQLite KVCore KVDisk Raft HeapModule"),
+        program("chaos/Simulation/tern-store-sim", uses: "StoreSimulation"),
+        .target(name: "CVirtual", path: "chaos/Simulation/CVirtual"),
         program(
-            "chaos/ClusterSimulation",
+            "chaos/Simulation/ClusterSimulation",
             uses: """
                 API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet LeaderWork NetHTTP NetPKI
                 NodeHost Objects Operations Pods Raft Scheduler System ArgumentParser HeapModule Logging NIOCore
@@ -455,7 +457,7 @@ let package = Package(
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),
         tests("WhatIfTests", uses: "API WhatIf"),
         tests("TestClusterTests", uses: "API ChaosCore Pods System TestCluster TestSupport NIOCore"),
-        tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),
+        tests("SimulationTests", uses: "KVCore KVDisk Raft StoreSimulation TestSupport"),
         tests(
             "ClusterTests",
             uses: """

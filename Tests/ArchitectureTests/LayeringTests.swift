@@ -56,12 +56,12 @@ func imports(_ text: String) -> Set<String> {
 
     @Test func `the cluster's modules import neither test tools nor the parser of flags`() throws {
         try expectNoImport(
-            of: modules(in: "chaos").union(["ArgumentParser"]),
+            of: modules(in: "Sources/TestTools").union(modules(in: "chaos/Simulation")).union(["ArgumentParser"]),
             in: Self.foundations + ["Sources/Master", "Sources/Worker"])
     }
 
     @Test func `the test tools import neither a whole master nor a whole worker`() throws {
-        try expectNoImport(of: ["Master", "Worker"], in: ["chaos", "bench", "Tests/TestDisk"])
+        try expectNoImport(of: ["Master", "Worker"], in: ["Sources/TestTools", "chaos", "bench", "Tests/TestDisk"])
     }
 
     @Test func `the program's libraries know no flags, and neither a whole master nor a whole worker`() throws {
@@ -87,7 +87,7 @@ func imports(_ text: String) -> Set<String> {
     @Test func `pure cores import neither sockets nor Foundation`() throws {
         for (path, text) in try swiftFiles([
             "Sources/Raft", "Sources/KVStore/KVCore", "Sources/Net/NetDNS", "Sources/Net/Protobuf",
-            "Sources/Worker/Pods", "chaos/Simulation", "chaos/ChaosCore"
+            "Sources/Worker/Pods", "chaos/Simulation/StoreSimulation", "Sources/TestTools/ChaosCore"
         ]) {
             let wrong = imports(text).filter { $0.hasPrefix("NIO") || $0.hasPrefix("Foundation") || $0 == "Dispatch" }
             #expect(wrong.isEmpty, "\(path) imports \(wrong.sorted())")

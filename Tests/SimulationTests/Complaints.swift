@@ -1,5 +1,5 @@
 // The complaints that must reveal each planted bug: by any other complaint it would only be found by accident.
-import Simulation
+import StoreSimulation
 
 /// The complaint must contain one of these texts.
 func complaints(of bug: PlantedBug) -> [String] {

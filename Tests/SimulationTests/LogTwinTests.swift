@@ -3,7 +3,7 @@
 
 import KVDisk
 import Raft
-import Simulation
+import StoreSimulation
 import Testing
 
 private let crashes: [CrashPoint] = [.afterLowering, .tornHead, .tornSave, .beforeMark]

@@ -1,5 +1,5 @@
 // `tern sim` and the store's simulator, which is a program of its own.
-import Simulation
+import StoreSimulation
 import TestSupport
 import Testing
 

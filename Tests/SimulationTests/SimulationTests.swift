@@ -2,7 +2,7 @@
 
 import Glibc
 import Raft
-import Simulation
+import StoreSimulation
 import TestSupport
 import Testing
 

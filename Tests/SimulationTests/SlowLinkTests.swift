@@ -1,5 +1,5 @@
 // The stories of slow links on their own, for more seeds than the whole simulation gives them.
-import Simulation
+import StoreSimulation
 import TestSupport
 import Testing
 

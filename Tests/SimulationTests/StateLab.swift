@@ -5,7 +5,7 @@
 import KVCore
 import KVDisk
 import Raft
-import Simulation
+import StoreSimulation
 
 struct StateLab {
     let state: StateTwin

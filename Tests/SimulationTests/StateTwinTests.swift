@@ -4,7 +4,7 @@ import Glibc
 import KVCore
 import KVDisk
 import Raft
-import Simulation
+import StoreSimulation
 import Testing
 
 /// `STATE_SEEDS=n` sets the number of seeds.

@@ -2,9 +2,9 @@
 // `tern sim` reads the user's flags and passes every value in a fixed order. So this program needs neither an argument
 // parser nor Foundation, which would make it ten times as large.
 import Glibc
-import Simulation
+import StoreSimulation
 
-@main struct StoreSimulation {
+@main struct StoreSimulator {
     let seed: UInt64
     let count: UInt64
     let steps: Int
@@ -22,7 +22,7 @@ import Simulation
     }
 
     static func main() {
-        guard let simulation = StoreSimulation(Array(CommandLine.arguments.dropFirst())) else {
+        guard let simulation = StoreSimulator(Array(CommandLine.arguments.dropFirst())) else {
             fail("usage: tern-store-sim SEED COUNT STEPS WEATHER [trace]. For flags and help, run: tern sim --help")
         }
         simulation.run()

@@ -1,5 +1,5 @@
 // The replicated store as its contract describes it: one order of transactions, executed by the shipped state machine,
-// and a leader whose term fences writes. Raft itself does not run here; `chaos/Simulation` shows that it keeps this
+// and a leader whose term fences writes. Raft itself does not run here; `chaos/Simulation/StoreSimulation` shows that it keeps this
 // contract. Faults of disks and networks appear as their effects: elections, late members and unknown outcomes.
 import KVCore
 import KVReplica
