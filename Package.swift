@@ -16,11 +16,9 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. No request passes through them, so they are optimized for size.
 let optimizedForSize: Set<String> = [
     "tern", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "KernelNetwork", "chaos", "Drill",
-    "Fencing", "Adoption", "LocalHosts", "Health", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
+    "Fencing", "Adoption", "LocalHosts", "Health", "Turns", "WhatIf", "TestCluster", "Envtest", "Pods", "CRI",
     "ServiceRules", "StoreSimulation", "NodeSetup", "NodeTrials", "Supervision", "NetworkAgents", "NodeProxy",
-    "Program",
-    "Machine",
-    "DevCluster", "Admin", "Daemons", "Commands"
+    "Program", "Machine", "DevCluster", "Admin", "Daemons", "Commands"
 ]
 
 /// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
@@ -177,10 +175,11 @@ let package = Package(
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Shared
         module("Sources/Shared/Fencing", uses: "API System Logging"),
-        module("Sources/Shared/Health", uses: "API Fencing LocalVolumes System"),
+        module("Sources/Shared/Health", uses: "API Fencing LocalVolumes System Turns"),
         module("Sources/Shared/LocalVolumes", uses: "API"),
         module("Sources/Shared/Polling"),
         module("Sources/Shared/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
+        module("Sources/Shared/Turns", uses: "API"),
         // Net
         module(
             "Sources/Net/NetHTTP",
@@ -230,7 +229,9 @@ let package = Package(
         module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
         module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
-        module("Sources/Master/Operations", uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Crypto"),
+        module(
+            "Sources/Master/Operations",
+            uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Turns Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
         module(
             "Sources/Master/Identity",
@@ -257,8 +258,8 @@ let package = Package(
             "Sources/Master/Monitoring",
             uses: """
                 API APIServer Access CDashboard Controllers Health Identity KVCore KVReplica Kinds LeaderWork
-                MasterSetup NetHTTP NetPKI Objects Operations Polling Raft Scheduler System WhatIf Logging NIOCore
-                NIOPosix
+                LocalVolumes MasterSetup NetHTTP NetPKI Objects Operations Polling Raft Scheduler System Turns WhatIf
+                Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/Master/Serving",
@@ -277,7 +278,7 @@ let package = Package(
             uses: """
                 API APIClient APIServer Access Admission Controllers Encryption Health Identity KVCore KVEtcd KVReplica
                 Kinds LeaderWork MasterSetup Membership Monitoring NetGRPC NetHTTP NetPKI Objects Operations ProcessLog
-                Raft Scheduler Serving Tracing Logging NIOCore
+                Raft Scheduler Serving Tracing Turns Logging NIOCore
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
@@ -291,8 +292,8 @@ let package = Package(
         module(
             "Sources/Worker/Kubelet",
             uses: """
-                API CRI Fencing Health NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods Polling ProcessLog
-                Protobuf System Tracing Logging NIOCore NIOHTTP1
+                API CRI Fencing Health LocalVolumes NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods Polling
+                ProcessLog Protobuf System Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/ServiceRules", uses: "API CLinux KernelNetwork Logging"),
         module("Sources/Worker/KernelNetwork", uses: "API CLinux NetLoss System Logging"),
@@ -338,8 +339,9 @@ let package = Package(
         module(
             "Sources/tern/Machine",
             uses: """
-                API Access Identity KVReplica KernelNetwork LocalHosts NetBalancer NetHTTP NetPKI NodeHost NodeSetup
-                Objects Operations Pods Polling Program ServiceRules Supervision System Crypto Logging NIOCore NIOPosix
+                API Access CLinux Identity KVReplica KernelNetwork LocalHosts NetBalancer NetHTTP NetPKI NodeHost
+                NodeSetup Objects Operations Pods Polling Program ServiceRules Supervision System Crypto Logging NIOCore
+                NIOPosix
                 """),
         module(
             "Sources/tern/DevCluster",
@@ -353,8 +355,8 @@ let package = Package(
             uses: """
                 API APIClient Access Adoption ChaosCore Controllers DevCluster Drill Fencing Health Identity KVCore
                 KVEtcd KVReplica KernelNetwork LocalVolumes Machine NetBalancer NetGRPC NetHTTP NetPKI NodeSetup
-                NodeTrials Objects Operations Polling Program Protobuf Raft System WhatIf Crypto Logging NIOCore
-                NIOPosix
+                NodeTrials Objects Operations Polling Program Protobuf Raft System Turns WhatIf Crypto Logging NIOCore
+                NIOHTTP1 NIOPosix
                 """),
         module(
             "Sources/tern/Daemons",
@@ -368,7 +370,7 @@ let package = Package(
             "Sources/tern/Commands",
             uses: """
                 API Access Admin ChaosCore Controllers Daemons DevCluster Drill Envtest Health KVEtcd LocalHosts Machine
-                NetBalancer NetConnections NetPKI NodeSetup Operations Program System TestCluster ArgumentParser
+                NetBalancer NetConnections NetPKI NodeSetup Operations Program System TestCluster Turns ArgumentParser
                 """),
         program("Sources/tern/tern", uses: "Commands"),
         // Test tools
@@ -409,20 +411,21 @@ let package = Package(
         tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
         tests("APITests", uses: "API TestSupport"),
-        tests("HealthTests", uses: "API Health Operations"),
+        tests("HealthTests", uses: "API Health Operations Turns"),
         tests("CELTests", uses: "API CEL"),
         tests("KVCoreTests", uses: "KVCore Raft"),
         tests("KVDiskTests", uses: "CSQLite KVCore KVDisk Raft"),
         tests(
             "KVReplicaTests",
             uses: """
-                CSQLite KVCore KVDisk KVReplica NetLoss NetPKI Raft TestSupport Logging NIOCore NIOEmbedded NIOPosix
+                CLinux CSQLite KVCore KVDisk KVReplica NetLoss NetPKI Raft TestSupport Logging NIOCore NIOEmbedded
+                NIOPosix
                 """),
         tests(
             "KVEtcdTests",
             uses: """
-                API CSQLite KVCore KVDisk KVEtcd KVGateway KVReplica NetGRPC NetHTTP NetPKI Protobuf Raft TestSupport
-                Crypto Logging NIOCore NIOPosix
+                API CLinux CSQLite KVCore KVDisk KVEtcd KVGateway KVReplica NetGRPC NetHTTP NetPKI Protobuf Raft
+                TestSupport Crypto Logging NIOCore NIOPosix
                 """, without: "Clients Transcripts"),
         tests(
             "NetTests",
@@ -434,24 +437,25 @@ let package = Package(
             "APIServerTests",
             uses: """
                 API APIClient APIServer Access Admission Controllers KVCore KVReplica Kinds NetHTTP NetPKI Objects
-                Protobuf Raft TestSupport Tracing Logging NIOCore NIOEmbedded NIOPosix
+                Protobuf Raft TestSupport Tracing Crypto Logging NIOCore NIOEmbedded NIOHTTP1 NIOPosix
                 """),
         tests(
             "ControllersTests",
             uses: """
-                API APIServer Access Admission Controllers KVReplica NetHTTP NetPKI Objects Scheduler TestSupport
-                Logging NIOCore NIOPosix
+                API APIServer Access Admission Controllers KVReplica LocalVolumes NetHTTP NetPKI Objects Scheduler
+                TestSupport Logging NIOCore NIOPosix
                 """),
         tests(
             "WorkerTests",
             uses: """
-                API APIClient CLinux CRI DNSServer Fencing Health KernelNetwork Kubelet NetBalancer NetConnections
-                NetDNS NetGRPC NetHTTP NetPKI NetworkAgents NodeHost NodeSetup NodeTrials PodStorage Pods Protobuf
-                Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing Logging NIOCore NIOPosix
+                API APIClient CLinux CRI DNSServer Fencing Health KernelNetwork Kubelet LocalVolumes NetBalancer
+                NetConnections NetDNS NetGRPC NetHTTP NetPKI NetworkAgents NodeHost NodeSetup NodeTrials PodStorage
+                PodStreams Pods Protobuf Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing Logging
+                NIOCore NIOPosix
                 """),
-        tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program"),
+        tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program Turns"),
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
-        tests("RecoveryTests", uses: "API Fencing KVCore Objects Operations Raft"),
+        tests("RecoveryTests", uses: "API Fencing KVCore LocalVolumes Objects Operations Raft"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),
@@ -461,7 +465,7 @@ let package = Package(
         tests(
             "ClusterTests",
             uses: """
-                API APIClient ChaosCore Controllers Drill Health Identity KVReplica LeaderWork LocalHosts Master
+                API APIClient CLinux ChaosCore Controllers Drill Identity KVReplica LeaderWork LocalHosts Master
                 MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf Raft Serving
                 System TestSupport Logging NIOCore NIOPosix
                 """, without: "Clients"),
@@ -471,7 +475,9 @@ let package = Package(
                 API APIServer KVCore KVDisk KVEtcd KVReplica Kinds NetDNS NetGRPC NetPKI Objects Protobuf Raft Logging
                 NIOCore NIOEmbedded NIOPosix
                 """),
-        tests("DurabilityTests", uses: "LocalHosts NetGRPC Protobuf System TestDisk TestSupport NIOCore NIOPosix")
+        tests(
+            "DurabilityTests",
+            uses: "CLinux LocalHosts NetGRPC Protobuf System TestDisk TestSupport NIOCore NIOPosix")
     ],
     swiftLanguageModes: [.v6]
 )

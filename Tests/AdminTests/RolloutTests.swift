@@ -4,6 +4,7 @@ import Health
 import Operations
 import Synchronization
 import Testing
+import Turns
 
 @testable import Admin
 

@@ -2,6 +2,7 @@
 import API
 import Health
 import Testing
+import Turns
 
 struct PlannedAbsenceTests {
     @Test func `a reboot excuses only its node, and only until its turn has been overdue for ten minutes`() {

@@ -2,6 +2,7 @@
 import API
 import Health
 import Testing
+import Turns
 
 struct TurnTests {
     private func turn(_ id: String, _ purpose: Turn.Purpose = .work, at machine: String = "m2") -> Turn {

@@ -23,6 +23,7 @@ import ProcessLog
 import Raft
 import Serving
 import Synchronization
+import Turns
 
 struct MasterService: HTTPService {
     private static let prefix = "/tern/"

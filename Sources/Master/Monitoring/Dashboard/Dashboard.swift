@@ -11,6 +11,7 @@ import Objects
 import Operations
 import Raft
 import Synchronization
+import Turns
 
 package struct Dashboard: MasterPages {
     /// The path at which a master reports its writes of a pod to other masters.

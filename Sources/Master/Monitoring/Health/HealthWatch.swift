@@ -16,6 +16,7 @@ import Operations
 import Raft
 import Synchronization
 import System
+import Turns
 
 package final class HealthWatch: Sendable {
     /// Masters ask each other with this parameter, which keeps the rounds out of the audit log.

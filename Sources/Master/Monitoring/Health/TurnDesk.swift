@@ -9,6 +9,7 @@ import LeaderWork
 import NIOCore
 import NetHTTP
 import Objects
+import Turns
 
 package struct TurnDesk: Sendable {
     private typealias Answer = (code: Int, body: JSON)

@@ -2,6 +2,7 @@
 // restarts, and their commands. It stores no progress: the members' versions show what is left. No I/O.
 import API
 import Health
+import Turns
 
 /// A member of the cluster with the version of its program.
 package struct MemberVersion: Hashable, Sendable {

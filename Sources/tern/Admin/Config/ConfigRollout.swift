@@ -8,6 +8,7 @@ import Machine
 import Operations
 import Polling
 import Program
+import Turns
 
 package struct ConfigRollout {
 

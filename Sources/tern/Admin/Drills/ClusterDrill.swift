@@ -19,6 +19,7 @@ import NodeTrials
 import Operations
 import Polling
 import Program
+import Turns
 
 package struct ClusterDrill: Sendable {
     private static let mastersMin: Int = 3

@@ -5,6 +5,7 @@ import Machine
 import Operations
 import Polling
 import Program
+import Turns
 
 /// A machine with a master, a worker of Tern, or both.
 struct WholeMachine {

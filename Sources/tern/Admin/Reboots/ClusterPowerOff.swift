@@ -8,6 +8,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 package struct ClusterPowerOff {
     /// The key in the turn's record.

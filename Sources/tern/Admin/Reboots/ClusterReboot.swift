@@ -9,6 +9,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 package struct ClusterReboot {
     /// While this file exists, the turn waits for this machine to boot.

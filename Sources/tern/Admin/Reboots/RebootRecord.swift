@@ -1,6 +1,7 @@
 // A reboot keeps this record in the cluster's turn, so that any master can finish it.
 import API
 import Health
+import Turns
 
 struct RebootRecord: Hashable {
     /// The machines that have not been rebooted yet, by their names in lower case.

@@ -8,6 +8,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 struct RebootSteps: RolloutOperation {
     /// Ends the command, which cannot see its own machine return.

@@ -6,6 +6,7 @@ import Controllers
 import Health
 import Operations
 import Program
+import Turns
 
 extension ClusterTarget {
     package func replacement(of name: String, consent: Consent) async throws -> CommandReport {

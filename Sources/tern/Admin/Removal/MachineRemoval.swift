@@ -8,6 +8,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 package struct MachineRemoval {
     private static let silenceSecondsMax: Int = 90

@@ -5,6 +5,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 extension ClusterTarget {
     /// A machine may take `seconds` to come back.

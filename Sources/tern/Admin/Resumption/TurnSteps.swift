@@ -7,6 +7,7 @@ import NetHTTP
 import Operations
 import Polling
 import Program
+import Turns
 
 package struct TurnSteps {
     private let target: ClusterTarget

@@ -5,6 +5,7 @@ import Health
 import Operations
 import Polling
 import Synchronization
+import Turns
 
 /// The masters, as far as they keep the turn.
 protocol TurnCounter: Sendable {

@@ -10,6 +10,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 struct TurnClient: TurnCounter {
     /// A single master serves nothing while it restarts.

@@ -12,6 +12,7 @@ import Objects
 import Operations
 import Program
 import System
+import Turns
 
 package enum StoreMembers {
     private struct Row {

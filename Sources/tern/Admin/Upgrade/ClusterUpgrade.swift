@@ -12,6 +12,7 @@ import Operations
 import Polling
 import Program
 import System
+import Turns
 
 package struct ClusterUpgrade {
     private let machines: ClusterMachines

@@ -4,6 +4,7 @@ import ArgumentParser
 import Daemons
 import Health
 import Program
+import Turns
 
 struct TurnCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

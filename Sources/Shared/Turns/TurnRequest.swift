@@ -20,12 +20,6 @@ package enum Spare: Hashable, Sendable {
             self = unready.isEmpty ? .withPause : .no(unready)
         }
     }
-
-    /// Whether a master with this answer to `/tern/status` serves.
-    package static func isReady(_ status: JSON?) -> Bool {
-        status?["leader"]?.string != nil && status?["isBehind"] != true
-            && status?[MasterVitals.field, "unready"]?.string == nil
-    }
 }
 
 package struct TurnRequest: Hashable, Sendable {

@@ -14,7 +14,7 @@ package struct Turn: Hashable, Sendable {
         case work
 
         /// Whether the masters differ until it ends.
-        var changesMasters: Bool { [.upgrade, .flags, .keys].contains(self) }
+        package var changesMasters: Bool { [.upgrade, .flags, .keys].contains(self) }
     }
 
     /// Names one holding of the turn.
@@ -104,35 +104,6 @@ package struct Turn: Hashable, Sendable {
         case .powerOff: "when all machines are on: tern turn resume; to go on without one: tern turn release"
         case .removal: "repeat '\(reason)', or give it up: tern turn release"
         case .drill: "tern turn release"
-        }
-    }
-}
-
-extension Verdict {
-    /// Adds the finding for a turn. While its work goes on in time, the masters may differ.
-    package func during(_ turn: Turn?, now: Double) -> Verdict {
-        guard let turn else { return self }
-        let subject = turn.machine ?? HealthRules.cluster
-        guard !turn.isOverdue(at: now) else {
-            let text = turn.holder.isEmpty ? "it was to end at \(Timestamp.text(turn.due))" : "its command has stopped"
-            let symptom = Symptom(.turnOverdue, subject, "\(turn.summary): \(text)", remedy: turn.remedy)
-            return Verdict(findings: findings + [symptom.finding(since: turn.due)])
-        }
-        let planned = Symptom(
-            .plannedWork, subject, "planned: \(turn.summary)", remedy: "none is needed; tern turn shows the progress")
-        let kept = findings.filter { !turn.purpose.changesMasters || $0.name != FindingName.mastersDiffer.rawValue }
-        return Verdict(findings: kept + [planned.finding(since: turn.began)])
-    }
-
-    /// Whether planned work is on time, and explains all that is wrong.
-    package var isOnlyPlanned: Bool {
-        guard let machine = findings.first(where: { $0.name == FindingName.plannedWork.rawValue })?.subject.lowercased()
-        else { return false }
-        return findings.allSatisfy { finding in
-            let name = FindingName(rawValue: finding.name)
-            let isOwn = finding.subject.lowercased().split(separator: ",").contains(machine[...])
-            let isNote = name?.isNote == true || finding.level == .ok
-            return finding.isAccepted || isNote || (isOwn && finding.level == .atRisk)
         }
     }
 }
