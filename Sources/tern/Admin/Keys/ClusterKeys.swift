@@ -9,6 +9,7 @@ import Machine
 import Operations
 import Program
 import System
+import Turns
 
 package struct ClusterKeys {
     private let target: ClusterTarget
