@@ -227,12 +227,12 @@ let package = Package(
                 Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
         module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
-        module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System"),
+        module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System Turns"),
         module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
         module(
             "Sources/Master/Operations",
             uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Turns Crypto"),
-        module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations"),
+        module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations Turns"),
         module(
             "Sources/Master/Identity",
             uses: "API Access KVReplica NetHTTP NetPKI Objects Operations Raft System NIOCore"),
@@ -252,7 +252,7 @@ let package = Package(
             "Sources/Master/LeaderWork",
             uses: """
                 API APIClient APIServer Access Controllers Health Identity KVCore KVReplica MasterSetup NetHTTP NetPKI
-                Operations Polling Raft System Crypto Logging NIOCore NIOPosix
+                Objects Operations Polling Raft System Turns Crypto Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/Master/Monitoring",
@@ -264,8 +264,8 @@ let package = Package(
         module(
             "Sources/Master/Serving",
             uses: """
-                API APIClient APIServer Controllers Identity KVCore KVReplica LeaderWork MasterSetup Monitoring NetHTTP
-                NetPKI Objects Operations Polling Raft Crypto Logging NIOCore
+                API APIClient APIServer Controllers Health Identity KVCore KVReplica LeaderWork MasterSetup Monitoring
+                NetHTTP NetPKI Objects Operations Polling Raft System Crypto Logging NIOCore
                 """),
         module(
             "Sources/Master/Membership",
@@ -376,7 +376,8 @@ let package = Package(
         // Test tools
         module("Sources/TestTools/ChaosCore", uses: "System"),
         module(
-            "Sources/TestTools/Drill", uses: "API APIClient ChaosCore NetHTTP NetPKI Polling System NIOCore NIOPosix"),
+            "Sources/TestTools/Drill",
+            uses: "API APIClient ChaosCore NetHTTP NetPKI Polling System Turns NIOCore NIOPosix"),
         module("Sources/TestTools/Envtest", uses: "API NetHTTP System Logging NIOCore"),
         module(
             "Sources/TestTools/LocalHosts", uses: "API CLinux ChaosCore NodeSetup Operations Polling System NIOCore",
@@ -459,15 +460,15 @@ let package = Package(
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
         tests("ChaosTests", uses: "API ChaosCore Drill"),
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),
-        tests("WhatIfTests", uses: "API WhatIf"),
+        tests("WhatIfTests", uses: "API Turns WhatIf"),
         tests("TestClusterTests", uses: "API ChaosCore Pods System TestCluster TestSupport NIOCore"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft StoreSimulation TestSupport"),
         tests(
             "ClusterTests",
             uses: """
-                API APIClient CLinux ChaosCore Controllers Drill Identity KVReplica LeaderWork LocalHosts Master
-                MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf Raft Serving
-                System TestSupport Logging NIOCore NIOPosix
+                API APIClient APIServer CLinux ChaosCore Controllers Drill Health Identity KVReplica LeaderWork
+                LocalHosts Master MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf
+                Raft Serving System TestSupport Logging NIOCore NIOPosix
                 """, without: "Clients"),
         tests(
             "FuzzTests",

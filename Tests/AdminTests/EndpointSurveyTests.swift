@@ -1,4 +1,5 @@
 // What `tern doctor` says about the masters that the registered endpoint leads to.
+import API
 import Health
 import Operations
 import Testing
@@ -11,9 +12,9 @@ import Testing
         _ outcomes: [EndpointSurvey.Outcome], at address: String = "10.0.0.9:6443", unready: Set<String> = []
     ) -> (finding: Finding?, rounds: Int) {
         let masters = (1...3).map {
-            MasterFacts(
-                name: "m\($0)", host: "10.0.0.\($0)", metrics: MetricsText(""),
-                unready: unready.contains("m\($0)") ? "no leader" : nil)
+            MasterEvidence(
+                name: "m\($0)", host: "10.0.0.\($0)",
+                report: MasterReport(status: ["role": "follower", "leader": unready.contains("m\($0)") ? .null : "m1"]))
         }
         var survey = EndpointSurvey(endpoint: "lb:6443", addresses: [address], masters: masters), rounds = 0
         while !survey.isComplete {
@@ -42,7 +43,8 @@ import Testing
     }
 
     @Test func `each address of the endpoint gives its reason`() {
-        let master = MasterFacts(name: "m1", host: "10.0.0.1", metrics: MetricsText(""), unready: nil)
+        let master = MasterEvidence(
+            name: "m1", host: "10.0.0.1", report: MasterReport(status: ["role": "leader", "leader": "m1"]))
         var survey = EndpointSurvey(endpoint: "lb:6443", addresses: ["a:6443", "b:6443"], masters: [master])
         survey.record([.failure("b: unreachable"), .failure("a: refused")])
         #expect(survey.finding?.trouble == "it leads from this machine to no master: a: refused; b: unreachable")

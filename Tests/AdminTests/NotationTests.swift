@@ -72,9 +72,9 @@ import Testing
             ["name": "m2", "status": ["message": "not joined"]], ["name": "m3", "status": .null],
             ["name": "m4", "status": ["role": "follower", "leader": "m2", "term": 3]]
         ]
-        let standing = MasterStanding(relayed: ["masters": .array(masters)])
+        let standing = MasterSurvey(relayed: ["masters": .array(masters)])
         #expect(standing.leader == "m2" && standing.term == 3)
-        #expect(standing.masters.map(\.hasJoined) == [true, false, false, true] && standing.masters[2].status == .none)
-        #expect(standing.leadingStatus?["role"] == "leader")
+        #expect(standing.masters.map { $0.report != nil } == [true, false, false, true])
+        #expect(standing.spokesman?.role == "leader")
     }
 }

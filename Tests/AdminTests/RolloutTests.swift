@@ -67,7 +67,8 @@ private final class Command: TurnCounter, RolloutOperation {
     func ask(_ request: TurnRequest) async throws -> (isRecorded: Bool, pauses: Bool) {
         try await step { state in
             let voters = Dictionary(uniqueKeysWithValues: Masters.names.map { ($0, !state.down.contains($0)) })
-            let spare = Spare(without: request.turn.machine ?? "", voters: voters)
+            let spare = Quorum(voters.map { Quorum.Voter(name: $0, isReady: $1) }).spare(
+                without: request.turn.machine ?? "")
             state.turn = try request.granted(after: state.turn, spare: spare, cluster: "", now: 0)
             return (true, false)
         }

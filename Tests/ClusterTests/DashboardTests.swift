@@ -2,10 +2,8 @@
 // cluster.
 import API
 import Glibc
-import KVReplica
 import Monitoring
 import Operations
-import Raft
 import System
 import Testing
 
@@ -94,47 +92,6 @@ import Testing
         #expect(throws: UserContextError.self) { try context(name) }
         #expect(throws: UserContextError.self) { try context(nil, ["{}"]) }
     }
-}
-
-@Suite struct DashboardMajorityTests {
-    /// `heard` has the members whose messages each master gets. A master without an entry does not answer.
-    private func majority(_ heard: [String: [String]], learner: String = "") -> JSON {
-        let names = ["m1", "m2", "m3"]
-        let members = names.enumerated().map { index, name in
-            ReplicaMember(
-                id: PeerID(UInt64(index + 1)), name: name, host: name, port: 2380,
-                role: name == learner ? .learner : .voter, isLeader: false)
-        }
-        let masters = names.map { name -> JSON in
-            guard let heard = heard[name] else { return ["name": .string(name), "status": .null] }
-            let trials = names.filter { $0 != name }.map { other -> JSON in
-                ["kind": "link", "target": .string(other), "passed": .bool(heard.contains(other))]
-            }
-            return ["name": .string(name), "status": ["vitals": [:], "trials": .array(trials)]]
-        }
-        return Majority(members: members, masters: masters).tree
-    }
-
-    private let whole = ["m1": ["m2", "m3"], "m2": ["m1", "m3"], "m3": ["m1", "m2"]]
-
-    @Test func `three linked masters can spare any one`() {
-        #expect(majority(whole) == ["exists": true, "needs": []])
-    }
-
-    @Test func `after a death, or beside a learner, the majority needs both other masters`() {
-        #expect(majority(["m1": ["m2"], "m2": ["m1"]]) == ["exists": true, "needs": ["m1", "m2"]])
-        #expect(majority(whole, learner: "m3") == ["exists": true, "needs": ["m1", "m2"]])
-    }
-
-    @Test func `when two masters are cut apart, the majority needs the one between them`() {
-        #expect(majority(["m1": ["m2", "m3"], "m2": ["m1"], "m3": ["m1"]]) == ["exists": true, "needs": ["m1"]])
-    }
-
-    @Test func `a member without an API votes while its store is heard`() {
-        #expect(majority(whole.filter { $0.key != "m3" }) == ["exists": true, "needs": []])
-    }
-
-    @Test func `a lone master of three is no majority`() { #expect(majority(["m1": []])["exists"] == false) }
 }
 
 @Suite struct DashboardPageTests {

@@ -1,4 +1,5 @@
 // `tern doctor` finds a fault, and the command that it prints ends it.
+import Health
 import Operations
 import System
 import TestSupport
@@ -37,7 +38,7 @@ struct DiagnosisTests {
     }
 
     @Test func `commands name hosts of the development cluster, and services elsewhere`() {
-        let silent = [MasterFacts(name: "m1", host: "10.0.0.1")]
+        let silent = MasterSurvey([MasterEvidence(name: "m1", host: "10.0.0.1")])
         #expect(Diagnosis.masters(silent, now: 0, at: .development)[0].remedy?.hasPrefix("tern restart m1;") == true)
         #expect(Diagnosis.masters(silent, now: 0)[0].remedy?.contains("systemctl restart tern-master") == true)
     }

@@ -28,7 +28,7 @@ import Testing
         #expect(try await administrator.send(masters.request(0, "GET", "/tern/status")).status == 200)
         try await eventually("filled caches") {
             let status = try await administrator.send(masters.request(0, "GET", "/tern/status"))
-            return try JSON.parse(Array(status.body.readableBytesView))[CacheStatus.field] == true
+            return try JSON.parse(Array(status.body.readableBytesView))["hasFilledCaches"] == true
         }
         for client in [stranger, administrator] { await client.shutdown() }
         await masters.stop(0)

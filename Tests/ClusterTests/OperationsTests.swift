@@ -1,5 +1,6 @@
 // The rules behind `tern init`, `join`, `backup` and `doctor`, as values.
 import API
+import Health
 import Operations
 import Testing
 
@@ -162,55 +163,47 @@ import Testing
 
     // MARK: - Doctor
 
-    private func master(_ name: String, _ metrics: String?) -> MasterFacts {
-        MasterFacts(name: name, host: "10.0.0.\(name.dropFirst())", metrics: metrics.map { MetricsText($0) })
+    private func findings(_ masters: [MasterEvidence], days: Double = 0) -> [Finding] {
+        Diagnosis.masters(MasterSurvey(masters), now: 1.7e9 + days * 86_400)
     }
 
-    private static let healthy = "etcd_server_has_leader 1\nprocess_start_time_seconds 1.7e+09\n"
-
     @Test func `a master that refuses the doctor is explained by its clock`() {
-        var refusing = MasterFacts(name: "m1", host: "10.0.0.1")
+        var refusing = MasterEvidence.sample(1, .none)
         refusing.clock = ClockDifference(date: "Thu, 24 Dec 2026 20:06:47 GMT", now: 1.7e9)
-        #expect(Diagnosis.masters([refusing], now: 1.7e9).map { $0.trouble?.contains("clock") } == [true])
+        #expect(findings([refusing]).map { $0.trouble?.contains("clock") } == [true])
     }
 
     @Test func `a master that is not ready is explained by its missing connection`() {
-        var cut = master("m1", Self.healthy)
-        cut.unready = "[-]etcd failed: reason withheld"
-        let other = master("m2", Self.healthy + "etcd_server_id{server_id=\"b\"} 1")
-        #expect(Diagnosis.masters([cut, other], now: 1.7e9)[0].trouble?.hasSuffix("no connection to m2") == true)
+        let link = MasterTrial(.link, target: "m2", .failed("silent")).tree
+        let cut = MasterEvidence.sample(1, ["vitals": ["unready": "it reaches no leader"], "trials": [link]])
+        #expect(findings([cut, .sample(2)])[0].trouble?.hasSuffix("no connection to m2") == true)
     }
 
     @Test func `a healthy cluster has no trouble`() {
-        let masters = ["m1", "m2", "m3"].map { master($0, Self.healthy) }
-        #expect(Diagnosis.masters(masters, now: 1.7e9 + 86_400).allSatisfy { $0.trouble == nil })
+        #expect(findings((1...3).map { .sample($0) }, days: 1).allSatisfy { $0.trouble == nil })
     }
 
-    @Test(arguments: [
-        ("tern_store_disk_low 1\ntern_store_disk_free_bytes 1048576", "1 MiB are free"),
-        ("tern_store_growth_refused 1", "nearly full"),
-        ("tern_store_sync_seconds 1.2", "a sync takes 1.2 s"),
-        ("etcd_mvcc_db_total_size_in_bytes 95\netcd_server_quota_backend_bytes 100", "nearly full"),
-        ("tern_store_state_undecided 1", "no majority agrees"), ("tern_store_states_wrong 1", "damaged state"),
-        ("etcd_server_is_learner 1", "is a learner")
-    ])
-    func `a master's figures lead to their trouble`(_ metrics: String, _ words: String) {
-        let masters = [master("m1", Self.healthy + metrics), master("m2", Self.healthy), master("m3", Self.healthy)]
-        let troubles = Diagnosis.masters(masters, now: 1.7e9).filter { $0.trouble != nil }
+    private static let figures: [(JSON, String)] = [
+        (["vitals": ["isDiskLow": true, "diskFreeBytes": 1_048_576]], "1 MiB are free"),
+        (["vitals": ["refusesGrowth": true]], "nearly full"), (["vitals": ["syncSeconds": 1.2]], "a sync takes 1.2 s"),
+        (["stateBytes": 95, "vitals": ["quotaBytes": 100]], "nearly full"),
+        (["vitals": ["isUndecided": true]], "no majority agrees"), (["vitals": ["damaged": ["m2"]]], "damaged state"),
+        (["role": "learner"], "is a learner")
+    ]
+
+    @Test(arguments: figures) func `a master's figures lead to their trouble`(_ fields: JSON, _ words: String) {
+        let troubles = findings([.sample(1, fields), .sample(2), .sample(3)]).filter { $0.trouble != nil }
         #expect(troubles.count == 1)
         #expect(troubles.first?.trouble?.contains(words) == true)
         #expect(troubles.first?.remedy != nil)
     }
 
     @Test func `a lost majority, a silent master and one that ran for ten years are told`() {
-        let without = "etcd_server_has_leader 0\nprocess_start_time_seconds 1.7e+09\n"
-        let lost = Diagnosis.masters([master("m1", without), master("m2", nil), master("m3", nil)], now: 1.7e9)
+        let lost = findings([.sample(1, ["leader": .null]), .sample(2, .none), .sample(3, .none)])
         #expect(lost.filter { $0.subject == "leader" }.first?.trouble?.contains("m2, m3") == true)
         #expect(lost.filter { $0.trouble?.contains("does not answer") == true }.count == 2)
-        let young = Diagnosis.masters([master("m1", Self.healthy)], now: 1.7e9 + 400 * 86_400)
-        #expect(young.allSatisfy { $0.trouble == nil })
-        let old = Diagnosis.masters([master("m1", Self.healthy)], now: 1.7e9 + 3625 * 86_400)
-        #expect(old.first?.trouble?.contains("in 25 days") == true)
+        #expect(findings([.sample(1)], days: 400).allSatisfy { $0.trouble == nil })
+        #expect(findings([.sample(1)], days: 3625).first?.trouble?.contains("in 25 days") == true)
     }
 
     @Test func `nodes and pods in trouble are told with the command that shows more`() throws {
@@ -235,13 +228,5 @@ import Testing
         #expect(remedy.hasSuffix("-> tern trace pod web -n shop"))
         #expect(Diagnosis.pods(Array(repeating: pod, count: 8), now: 0).last?.trouble == "3 more are in trouble")
         #expect(Diagnosis.pods([], now: 0) == [Finding("pods")])
-    }
-
-    @Test func `a metric is read with its labels, and a line that is none is left out`() {
-        let text = MetricsText("# HELP a b\na{x=\"1\",y=\"two\"} 3\nbroken\nb 1e3\n")
-        #expect(text.samples["a"]?.first?.labels == ["x": "1", "y": "two"])
-        #expect(text["a"] == 3)
-        #expect(text["b"] == 1000)
-        #expect(text.samples.count == 2)
     }
 }

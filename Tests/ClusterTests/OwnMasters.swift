@@ -13,15 +13,18 @@ final class OwnMasters: Sendable {
     let identity: ClusterIdentity
     let ports: [Int]
     private let masters: [MasterNode]
-    private let directory: String
+    let directory: String
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
 
-    /// Starts them all; returns when each takes requests.
+    /// Starts them all; returns when each takes requests. With `hasOwnAddresses`, master N is at 127.0.0.N.
     init(
-        _ count: Int, authority: CertificateAuthority? = nil, adjust: (inout MasterConfiguration) -> Void = { _ in }
+        _ count: Int, authority: CertificateAuthority? = nil, hasOwnAddresses: Bool = false,
+        adjust: (inout MasterConfiguration) -> Void = { _ in }
     ) async throws {
         let directory = Shell.temporaryDirectory()
-        let members = (1...count).map { InitialMember(name: "m\($0)", host: "127.0.0.1", port: FreePort.take()) }
+        let members = (1...count).map {
+            InitialMember(name: "m\($0)", host: "127.0.0.\(hasOwnAddresses ? $0 : 1)", port: FreePort.take())
+        }
         try Files.makeDirectory("\(directory)/pki", mode: 0o700)
         if let authority {
             try PrivateFile.write(authority.certificatePEM, to: "\(directory)/pki/ca.crt")
@@ -36,8 +39,8 @@ final class OwnMasters: Sendable {
             try Files.makeDirectory("\(data)/store", mode: 0o700)
             var configuration = MasterConfiguration(
                 name: member.name, dataDirectory: data, identityDirectory: "\(directory)/pki",
-                advertiseAddress: "127.0.0.1", initialCluster: members)
-            configuration.listenHost = "127.0.0.1"
+                advertiseAddress: member.host, initialCluster: members)
+            configuration.listenHost = member.host
             (configuration.apiPort, configuration.peerPort, configuration.etcdPort) = (FreePort.take(), member.port, 0)
             adjust(&configuration)
             ports.append(configuration.apiPort)

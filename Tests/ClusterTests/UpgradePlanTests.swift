@@ -1,10 +1,11 @@
 // The rules behind `tern upgrade plan`, as values.
 import API
+import Health
 import Operations
 import Testing
 
 @Suite struct UpgradePlanTests {
-    private static let old = "v1.33.0+tern.1", new = "v1.36.0+tern.1"
+    private static let old = "v1.36.0+tern.2", new = "v1.36.0+tern.3"
     private static let day = 86_400.0
 
     private func master(_ number: Int, _ version: String?, leads: Bool = false) -> MemberVersion {
@@ -30,14 +31,14 @@ import Testing
         #expect(plan.steps.map(\.name) == ["m2", "m3", "m1", "a1"])
         #expect(plan.problems == [])
         #expect(
-            plan.text.contains("on 10.0.0.2: apt-get install ./tern_1.36.0+tern.1_$(dpkg --print-architecture).deb"))
+            plan.text.contains("on 10.0.0.2: apt-get install ./tern_1.36.0+tern.3_$(dpkg --print-architecture).deb"))
         #expect(plan.text.contains("systemctl restart tern-worker"))
     }
 
     @Test func `a master's step waits at that master's own port`() throws {
-        var facts = MasterFacts(name: "m1", host: "fd00::1")
-        (facts.port, facts.version) = (7443, Self.old)
-        let text = try plan([MemberVersion(master: facts, isLeader: true), master(2, Self.old)]).text
+        var facts = MasterEvidence.sample(1, ["build": ["git_version": .string(Self.old)]])
+        (facts.host, facts.apiPort) = ("fd00::1", 7443)
+        let text = try plan([MemberVersion(facts), master(2, Self.old)]).text
         #expect(text.contains("--server https://[fd00::1]:7443 ") && text.contains("--server https://10.0.0.2:6443 "))
     }
 
@@ -55,11 +56,7 @@ import Testing
     }
 
     @Test func `a silent master forbids the upgrade, and certificates that a restart renews do not`() throws {
-        let healthy = "etcd_server_has_leader 1\nprocess_start_time_seconds 1.7e+09\n"
-        let masters = [
-            MasterFacts(name: "m1", host: "10.0.0.1", metrics: MetricsText(healthy)),
-            MasterFacts(name: "m2", host: "10.0.0.2")
-        ]
+        let masters = MasterSurvey([.sample(1), .sample(2, .none)])
         var plan = try plan(cluster)
         plan.findings = Diagnosis.masters(masters, now: 1.7e9 + 3625 * Self.day)
         #expect(plan.findings.count == 3)
@@ -69,13 +66,11 @@ import Testing
 
     @Test func `a cordon, a worker that is off and a master that can be spared block no upgrade`() throws {
         var plan = try plan((1...5).map { master($0, Self.old) } + [MemberVersion(.worker, "a1", "", Self.old)])
-        let masters = (1...5).map {
-            MasterFacts(name: "m\($0)", host: "", metrics: $0 == 5 ? nil : MetricsText("etcd_server_has_leader 1"))
-        }
+        let masters = (1...5).map { MasterEvidence.sample($0, $0 == 5 ? .none : [:]) }
         let ready: JSON = ["conditions": [["type": "Ready", "status": "True"]]]
         let cordoned: JSON = ["metadata": ["name": "a2"], "spec": ["unschedulable": true], "status": ready]
         let off: JSON = ["metadata": ["name": "a1"], "status": ["conditions": [["type": "Ready", "status": "Unknown"]]]]
-        plan.diagnose(masters: masters, nodes: [off, cordoned], now: 0)
+        plan.diagnose(MasterSurvey(masters), nodes: [off, cordoned], now: 0)
         #expect(plan.problems == [])
         #expect(plan.steps.filter(plan.isDown).map(\.name) == ["m5", "a1"])
     }
@@ -85,19 +80,26 @@ import Testing
         let members = (1...4).map { number -> JSON in
             ["name": .string("m\(number)"), "role": .string(number == 4 ? "learner" : "voter")]
         }
-        let masters = (1...4).map { number in
-            var facts = MasterFacts(
-                name: "m\(number)", host: "", metrics: number == 4 ? nil : MetricsText("etcd_server_has_leader 1"))
-            if number < 4 { facts.status = ["members": .array(members)] }
-            return facts
-        }
-        plan.diagnose(masters: masters, nodes: [], now: 0)
+        let masters = (1...4).map { MasterEvidence.sample($0, $0 == 4 ? .none : ["members": .array(members)]) }
+        plan.diagnose(MasterSurvey(masters), nodes: [], now: 0)
         #expect(plan.problems == [])
+    }
+
+    @Test(arguments: [
+        ("v1.36.0+tern.1", "", false), ("v1.36.0+tern.2", "5c295531 1798900000 clean", false),
+        ("v1.36.0+tern.2", "41be169d 1799159002 clean", true), ("v1.36.0+tern.2", "", true)
+    ])
+    func `a member from before the last release forbids the upgrade`(version: String, stamp: String, mayGo: Bool) throws
+    {
+        var plan = try plan([master(1, version), master(2, Self.old), master(3, Self.old)])
+        plan.members[0].build = ProgramBuild(stamp: stamp)
+        #expect(plan.problems.map(\.subject) == (mayGo ? [] : ["master m1"]))
+        #expect(plan.text.contains("from before the release 1.36.0+tern.2") != mayGo)
     }
 
     @Test func `a member that is newer than this program forbids the upgrade`() throws {
         let plan = try plan([master(1, "v1.37.0+tern.1"), master(2, Self.old)])
-        #expect(plan.problems.first?.trouble?.contains("newer than v1.36.0+tern.1") == true)
+        #expect(plan.problems.first?.trouble?.contains("newer than v1.36.0+tern.3") == true)
     }
 
     private static let earlier = ProgramBuild(stamp: "aaaa 1700000000 clean")
@@ -114,7 +116,7 @@ import Testing
     @Test func `members of the same version with an earlier or an unknown commit are upgraded`() throws {
         let plan = try plan(of: [Self.earlier, Self.later, nil], to: Self.later)
         #expect(plan.steps.map(\.name) == ["m1", "m3"] && plan.problems.isEmpty)
-        #expect(plan.text.contains("./tern_1.36.0+tern.1+20231114221420.bbbb_$(dpkg"))
+        #expect(plan.text.contains("./tern_1.36.0+tern.3+20231114221420.bbbb_$(dpkg"))
         #expect(!plan.text.contains("look the same"))
     }
 
@@ -139,10 +141,11 @@ import Testing
         #expect(plan.steps.isEmpty && plan.text.contains("look the same"))
     }
 
-    @Test func `the commit is read from the metrics, and those of an earlier program have none`() {
-        let labels = ProgramBuild.metricLabels(of: Self.later).map { "\($0.key)=\"\($0.value)\"" }
-        #expect(MetricsText("kubernetes_build_info{\(labels.joined(separator: ","))} 1").build == Self.later)
-        #expect(MetricsText(#"kubernetes_build_info{git_version="v1.36.0+tern.1",major="1"} 1"#).build == nil)
+    @Test func `the commit is read from a master's report, unless its program has none`() {
+        for build in [Self.later, nil] {
+            let master = MasterEvidence.sample(1, ["build": JSON(ProgramBuild.metricLabels(of: build))])
+            #expect(MemberVersion(master).build == build)
+        }
         #expect(ProgramVersion(ProgramBuild.version) != nil)
     }
 
@@ -157,7 +160,7 @@ import Testing
     @Test func `hosts of a development cluster have commands of their own`() throws {
         var plan = try plan(cluster, home: .developmentCluster)
         let node: JSON = ["metadata": ["name": "a1"]]
-        plan.diagnose(masters: [MasterFacts(name: "m3", host: "10.0.0.3")], nodes: [node], now: 0)
+        plan.diagnose(MasterSurvey([.sample(3, .none)]), nodes: [node], now: 0)
         #expect(plan.text.contains("tern restart m2") && !plan.text.contains("apt-get"))
         #expect(plan.problems.map(\.subject) == ["master m3"] && !plan.text.contains("systemctl"))
         #expect(plan.text.contains("tern start a1") && plan.text.contains("tern start m3"))

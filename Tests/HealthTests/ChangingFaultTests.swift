@@ -86,9 +86,7 @@ struct ChangingFaultTests {
     }
 
     @Test mutating func `a dead master does not hide that a node misses a second one`() {
-        dead.set(
-            "MasterUnreachable", "True", on: "w1",
-            message: "the master at m2.example:6443: no answer; the master at m3.example:6443: no answer")
+        dead.miss("m3", from: "w1")
         observer.watch(dead, seconds: 7)
         #expect(observer.verdict.labels == ["master-down m2", "node-misses-master w1"])
     }

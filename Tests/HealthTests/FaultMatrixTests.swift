@@ -31,6 +31,23 @@ struct Fault: Sendable, CustomTestStringConvertible {
     }
 }
 
+/// The second wording has every phrase that names another culprit, grade or cause.
+func expectSameVerdictInOtherWords(_ scene: Scene) {
+    func course(_ scene: Scene) -> [[String]] {
+        var observer = Observer()
+        return (0..<35).map { _ in
+            observer.watch(scene, seconds: 1)
+            return observer.verdict.findings.map { "\($0.name) \($0.subject) \($0.level) \($0.remedy)" }
+        }
+    }
+    let misleading =
+        "the Service kubernetes at pods on w2 (x); the master at m1.example:1: its disk hangs; its conntrack table; "
+        + "packets are often lost"
+    let usual = course(scene)
+    #expect(course(scene.reworded { _ in "" }) == usual)
+    #expect(course(scene.reworded { _ in misleading }) == usual)
+}
+
 struct FaultMatrixTests {
     private static let machines: [Fault] = [
         Fault("dead follower", "master-down m2") { $0.kill("m2") },
@@ -60,23 +77,24 @@ struct FaultMatrixTests {
             scene.setVital("muteNodes", ["w1", "w2"], on: "m1")
         },
         .vital("stalledNodes", ["w2": "its worker takes up no pod"], "node-starts-no-pods w2"),
-        .vital("lowRanges", .string(Reserve.nodePorts.rawValue), "cluster-reserve-low cluster"),
+        .vital("lowRanges", [TrialFailure.low(.nodePorts).tree], "cluster-reserve-low cluster"),
         .vital("waitingPod", "default/web gets no node", "pods-wait cluster"),
         .vital("lostVolumes", [["claim": "shop/data", "cause": "DataMissing"]], "volume-lost shop/data"),
         .vital("missedNodes", ["w2"], "node-down w2"),
-        .vital("lowReserves", .string(Reserve.inodes.rawValue), "master-reserve-low m2"),
+        .vital("lowReserves", [TrialFailure.low(.inodes).tree], "master-reserve-low m2"),
         Fault("API port blocked", "master-api-blocked m2") { $0.statuses["m2"] = nil },
         Fault("API hangs", "master-api-slow m2", seconds: 21) { ($0.statuses["m2"], $0.port) = (nil, .open) },
         Fault("workers miss the API too", "master-api-slow m2") { scene in
             (scene.statuses["m2"], scene.port) = (nil, .open)
-            scene.set("MasterUnreachable", "True", on: "w1", message: "the master at m2.example:6443: no answer")
+            scene.miss("m2", from: "w1")
         },
-        .trial(MasterTrial(.link, target: "m3", .failed(MasterTrial.lossEnding)), "link-down m2,m3", seconds: 1),
+        .trial(
+            MasterTrial(.link, target: "m3", .failing([TrialFailure("loss", grade: .lossy)])), "link-down m2,m3",
+            seconds: 1),
         Fault("followers cut apart", "link-down m2,m3") { scene in
             scene.set(MasterTrial(.link, target: "m3", .failed("silent")), on: "m2")
             scene.set(MasterTrial(.link, target: "m2", .failed("silent")), on: "m3")
         },
-        Fault("earlier build", "master-outdated m2") { $0.statuses["m2"] = ["role": "follower", "leader": "m1"] },
         Fault("learner", "master-learner m3", "two-masters cluster", seconds: 31) { scene in
             scene.learners = ["m3"]
             scene.statuses["m3"]?["role"] = "learner"
@@ -174,34 +192,39 @@ struct FaultMatrixTests {
         #expect(observer.watch(Scene(), seconds: 1) == .ok)
     }
 
-    @Test(arguments: [("m2.example", HealthLevel.atRisk), ("m9.example", .ok)])
+    @Test(arguments: all) func `other words in the probes' messages change no verdict`(_ fault: Fault) {
+        var scene = Scene()
+        fault.cause(&scene)
+        expectSameVerdictInOtherWords(scene)
+    }
+
+    @Test(arguments: [("m2", HealthLevel.atRisk), ("m9", .ok)])
     func `a node misses only masters that are members`(host: String, level: HealthLevel) {
         var (observer, scene) = (Observer(), Scene())
-        scene.set("MasterUnreachable", "True", on: "w1", message: "the master at \(host):6443: no answer")
+        scene.miss(host, from: "w1")
         #expect(observer.watch(scene, seconds: 30) == level)
     }
 
     @Test func `a master is missed by all only if every ready node misses it and reaches another`() {
         func isMissed(_ missed: [String: [String]]) -> Bool {
             var scene = Scene()
-            for (node, masters) in missed {
-                let text = masters.map { "the master at \($0).example:6443: no answer" }.joined(separator: "; ")
-                scene.set("MasterUnreachable", "True", on: node, message: text)
-            }
-            return scene.evidence.isMissedByAllNodes(master: "m1")
+            for (node, masters) in missed { for master in masters { scene.miss(master, from: node) } }
+            return Self.allMissFirstMaster(scene) == true
         }
         #expect(isMissed(["w1": ["m1"], "w2": ["m1", "m2"]]))
         #expect(!isMissed(["w1": ["m1"]]) && !isMissed(["w1": ["m1"], "w2": ["m2"]]))
         #expect(!isMissed(["w1": ["m1"], "w2": ["m1", "m2", "m3"]]))
     }
 
-    @Test(arguments: [("packets are often lost", false), ("so many packets are lost that requests fail", true)])
-    func `a lossy path makes a master missed by all only if requests fail`(cause: String, isMissed: Bool) {
+    @Test(arguments: [(TrialFailure.Grade.lossy, false), (.failing, true)])
+    func `a lossy path makes a master missed by all only if requests fail`(grade: TrialFailure.Grade, isMissed: Bool) {
         var scene = Scene()
-        for node in ["w1", "w2"] {
-            scene.set("MasterUnreachable", "True", on: node, message: "the master at m1.example:6443: \(cause)")
-        }
-        #expect(scene.evidence.isMissedByAllNodes(master: "m1") == isMissed)
+        for node in ["w1", "w2"] { scene.miss("m1", from: node, grade) }
+        #expect(Self.allMissFirstMaster(scene) == isMissed)
+    }
+
+    private static func allMissFirstMaster(_ scene: Scene) -> Bool? {
+        scene.evidence.nodes?.allMiss(masterAt: "m1.example", among: scene.evidence.masters.map(\.host))
     }
 
     @Test func `failed writes that are few or close together give no finding`() {

@@ -152,7 +152,7 @@ struct JudgementTests {
         var scene = Scene(masters: ["m1"])
         scene.setEverywhere("offsite", .null)
         observer.watch(scene, seconds: 1)
-        let lines: [Finding] = Diagnosis.findings(of: observer.verdict, masters: [], nodes: nil, now: 0)
+        let lines: [Finding] = Diagnosis.findings(of: observer.verdict, MasterSurvey([]), nodes: nil)
         #expect(observer.verdict.level == .atRisk)
         #expect(lines.map(\.subject) == ["offsite backup", "masters"] && lines.allSatisfy { $0.trouble == nil })
     }

@@ -7,13 +7,13 @@ struct PathBlameTests {
     private var scene: Scene = Scene(nodes: ["w1", "w2", "w3"])
 
     private mutating func miss(_ targets: [String], from node: String, _ trial: NodeTrial = .podNetwork) {
-        let text: String = targets.map { "pods on \($0) (10.244.9.255): no answer" }.joined(separator: "; ")
-        scene.set(trial.rawValue, "True", on: node, message: text)
+        scene.fail(trial, on: node, targets.map { TrialFailure("pods on \($0): no answer", path: .pods, peer: $0) })
     }
 
     private var verdict: Verdict {
         var observer = Observer()
         observer.watch(scene, seconds: 10)
+        expectSameVerdictInOtherWords(scene)
         return observer.verdict
     }
 
@@ -51,6 +51,21 @@ struct PathBlameTests {
         #expect(verdict.level == .atRisk)
     }
 
+    @Test mutating func `a message without data, as a worker of 41be169d writes it, names no culprit`() {
+        for node in ["w1", "w2"] { miss(["w3"], from: node) }
+        #expect(verdict.labels == ["pod-network-unreachable w3"])
+        // The annotation of the later worker stays.
+        scene.set(NodeTrial.podNetwork.rawValue, "True", on: "w1", message: "pods on w3 (10.244.9.255): no answer")
+        scene.set(NodeTrial.podNetwork.rawValue, "False", on: "w2")
+        #expect(verdict.labels == ["pod-network-unreachable w1"])
+    }
+
+    @Test mutating func `a missed master without a name is no finding of the node while a master is away`() {
+        scene.kill("m2")
+        scene.set(NodeTrial.masters.rawValue, "True", on: "w1")
+        #expect(verdict.labels == ["master-down m2"])
+    }
+
     @Test mutating func `a dead node explains why others miss it`() {
         miss(["w3"], from: "w1")
         scene.set("Ready", "Unknown", on: "w3")
@@ -70,15 +85,14 @@ struct PathBlameTests {
     }
 
     @Test mutating func `the API's outage is no finding of a node once the masters have returned`() {
-        scene.set(NodeTrial.service.rawValue, "True", on: "w1", message: "\(NodeTrial.missedAPI)10.96.0.1: no answer")
+        scene.fail(.service, on: "w1", [TrialFailure("no answer", path: .api)])
         #expect(verdict.labels == [])
         scene.setEverywhere("startedAt", .string(Timestamp.text(Scene.start - 60)))
         #expect(verdict.labels == ["service-unreachable w1"])
     }
 
     @Test mutating func `DNS that fails only over TCP is a risk`() {
-        let text = "\(NodeTrial.missedLargeAnswers)10.96.0.10: no answer"
-        scene.set(NodeTrial.dns.rawValue, "True", on: "w1", message: text)
+        scene.fail(.dns, on: "w1", [TrialFailure("no answer", path: .largeDNS)])
         #expect(verdict.labels == ["dns-unreachable w1"] && verdict.level == .atRisk)
     }
 
@@ -88,7 +102,7 @@ struct PathBlameTests {
     }
 
     @Test mutating func `a full conntrack table, and no firewall, explains a failed path`() {
-        scene.set(NodeTrial.reserves.rawValue, "True", on: "w1", message: Reserve.connections.rawValue)
+        scene.fail(.reserves, on: "w1", [.low(.connections)])
         scene.set(NodeTrial.dns.rawValue, "True", on: "w1")
         #expect(verdict.labels == ["dns-unreachable w1", "node-reserve-low w1"])
         #expect(verdict.findings.allSatisfy { $0.remedy.contains("nf_conntrack_max") })

@@ -24,7 +24,8 @@ struct Scene {
             vitals.authorityEnd = Self.start + 3650 * 86_400
             let links: [JSON] = masters.filter { $0 != name }.map { MasterTrial(.link, target: $0, .passed).tree }
             statuses[name] = [
-                "role": "follower", "leader": "m1", "stateBytes": 1000, "offsite": ["state": "current"],
+                "name": .string(name), "role": "follower", "leader": "m1", "stateBytes": 1000,
+                "offsite": ["state": "current"],
                 "startedAt": .string(Timestamp.text(Self.start)), "trials": .array(links), "vitals": vitals.tree
             ]
         }
@@ -71,11 +72,46 @@ struct Scene {
         for node in nodes.keys.sorted() { miss(master, from: node) }
     }
 
+    /// Publishes the failures as a worker does.
+    mutating func fail(_ trial: NodeTrial, on node: String, _ failures: [TrialFailure]) {
+        var outcomes: [NodeTrial: TrialOutcome] = [:]
+        for trial in NodeTrial.allCases { outcomes[trial] = nodes[node].flatMap(trial.outcome(in:)) }
+        outcomes[trial] = .failing(failures)
+        set(trial.rawValue, "True", on: node, message: failures.text)
+        nodes[node]?["metadata", "annotations", NodeTrial.annotation] = NodeTrial.annotation(of: outcomes).map(
+            JSON.string)
+    }
+
     /// Adds a master to those that the node's worker reports.
-    mutating func miss(_ master: String, from node: String) {
-        var texts: [String] = ["\(NodeTrial.missedMaster)\(master).example:6443: no answer"]
-        if case .failed(let text) = nodes[node].flatMap(NodeTrial.masters.outcome(in:)) { texts.append(text) }
-        set(NodeTrial.masters.rawValue, "True", on: node, message: texts.joined(separator: TrialOutcome.separator))
+    mutating func miss(_ master: String, from node: String, _ grade: TrialFailure.Grade = .failing) {
+        let earlier = nodes[node].flatMap(NodeTrial.masters.outcome(in:))?.failures ?? []
+        let failure = TrialFailure(
+            "the master \(master): no answer", path: .master, peer: "\(master).example", grade: grade)
+        fail(.masters, on: node, earlier + [failure])
+    }
+
+    /// The same scene, in which every text of a probe has been replaced.
+    func reworded(_ word: (String) -> String) -> Scene {
+        var scene = self
+        for (name, node) in nodes {
+            for trial in NodeTrial.allCases {
+                guard var failures = trial.outcome(in: node)?.failures, !failures.isEmpty else { continue }
+                for index in failures.indices { failures[index].text = word(failures[index].text) }
+                scene.fail(trial, on: name, failures)
+            }
+        }
+        func reword(_ tree: JSON) -> JSON {
+            if let elements = tree.array { return .array(elements.map(reword)) }
+            var tree = tree
+            for member in tree.object ?? [:] {
+                let isText = ["failure", "text", "unready", "cause", "reason", "waitingPod"].contains(member.key)
+                if member.key == "lostVolumes" { continue }
+                tree[member.key] = isText ? .string(word(member.value.string ?? "")) : reword(member.value)
+            }
+            return tree
+        }
+        scene.statuses = statuses.mapValues(reword)
+        return scene
     }
 
     var evidence: HealthEvidence {
@@ -84,11 +120,11 @@ struct Scene {
         let reports: [MasterEvidence] = masters.map { name in
             var master = MasterEvidence(
                 name: name, host: "\(name).example", isVoter: !learners.contains(name),
-                report: statuses[name].map { MasterReport(status: $0) }, port: port)
+                report: statuses[name].flatMap(MasterReport.init), port: port)
             if forked.contains(name) { master.forkRemedy = "choose one history" }
             return master
         }
-        var evidence = HealthEvidence(masters: reports, nodes: all, remedies: Remedies(isDevelopment: false))
+        var evidence = HealthEvidence(MasterSurvey(reports), nodes: all, remedies: Remedies(isDevelopment: false))
         evidence.mastersAge = mastersAge
         return evidence
     }
@@ -119,4 +155,12 @@ struct Observer {
 
 extension Verdict {
     var labels: [String] { findings.map { "\($0.name) \($0.subject)" } }
+}
+
+extension TrialFailure {
+    static func low(_ reserve: Reserve) -> TrialFailure {
+        var ledger = ReserveLedger()
+        ledger.record(reserve, ReserveLedger.Level(used: 99, of: 100, "100"))
+        return ledger.outcome.failures[0]
+    }
 }

@@ -1,15 +1,19 @@
 import API
+import Health
 import Operations
 import Testing
 
 @Suite struct StalledWatchTests {
-    @Test func `an aggregated API that does not answer is named once`() {
-        let metrics = MetricsText(
-            """
-            aggregator_unavailable_apiservice{name="v1.a.example"} 1
-            aggregator_unavailable_apiservice{name="v1.b.example"} 0
-            """)
-        #expect(Diagnosis.aggregatedAPIs([metrics, metrics]).map(\.subject) == ["APIService v1.a.example"])
+    @Test func `an aggregated API that does not answer is named once`() throws {
+        let report = try #require(
+            MasterReport(status: ["role": "follower", "unavailableAPIServices": ["v1.a.example"]]))
+        #expect(Diagnosis.obstacles([report, report]).map(\.subject) == ["APIService v1.a.example"])
+    }
+
+    @Test func `the refusals of a webhook on all masters are added up`() throws {
+        let report = try #require(MasterReport(status: ["role": "follower", "webhookRefusals": ["a": 3, "b": 1]]))
+        #expect(Diagnosis.obstacles([report]).isEmpty)
+        #expect(Diagnosis.obstacles([report, report]).map(\.subject) == ["webhook a"])
     }
 
     @Test(arguments: [("True", 990.0, 0), ("True", 1010.0, 1), ("False", 990.0, 1), ("False", 100.0, 0)])

@@ -3,7 +3,9 @@ import Health
 import Testing
 
 @Suite struct TrialTests {
-    @Test(arguments: [TrialOutcome.passed, .failed("no message for 5 s"), .unknown])
+    @Test(arguments: [
+        TrialOutcome.passed, .failed("no message for 5 s"), .failing([TrialFailure("loss", grade: .lossy)]), .unknown
+    ])
     func `a master's trial is read as it was written`(_ outcome: TrialOutcome) {
         let trial = MasterTrial(.link, target: "m2", outcome)
         #expect(MasterTrial(trial.tree) == trial)

@@ -12,20 +12,21 @@ struct TurnTests {
     }
 
     private func grant(
-        _ turn: Turn, _ claim: TurnRequest.Claim = .take(over: nil), after stored: Turn? = nil, spare: Spare = .yes,
+        _ turn: Turn, _ claim: TurnRequest.Claim = .take(over: nil), after stored: Turn? = nil,
+        spare: Quorum.Spare = .yes,
         now: Double = 100
     ) throws -> Turn {
         try TurnRequest(turn, claim, seconds: 60).granted(after: stored, spare: spare, cluster: "c", now: now)
     }
 
     @Test(arguments: [
-        ("m1", "+++", Spare.yes), ("m1", "+-+", .no(["m2"])), ("M2", "+-+", .yes), ("w1", "+-+", .yes),
+        ("m1", "+++", Quorum.Spare.yes), ("m1", "+-+", .no(["m2"])), ("M2", "+-+", .yes), ("w1", "+-+", .yes),
         ("m1", "+", .withPause), ("m1", "++", .withPause), ("m1", "+-", .no(["m2"])), ("m1", "+-+++", .yes),
         ("m1", "+--++", .no(["m2", "m3"]))
     ])
-    func `a master may go only if the others are a majority`(machine: String, states: String, spare: Spare) {
+    func `a master may go only if the others are a majority`(machine: String, states: String, spare: Quorum.Spare) {
         let voters = Dictionary(uniqueKeysWithValues: states.enumerated().map { ("m\($0 + 1)", $1 == "+") })
-        #expect(Spare(without: machine, voters: voters) == spare)
+        #expect(Quorum(voters.map { Quorum.Voter(name: $0, isReady: $1) }).spare(without: machine) == spare)
     }
 
     @Test func `a turn never ends by its time, and a restore drops it`() throws {

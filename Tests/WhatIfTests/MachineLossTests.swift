@@ -1,5 +1,6 @@
 import API
 import Testing
+import Turns
 import WhatIf
 
 private typealias Object = (resource: GroupVersionResource, json: JSON)
@@ -51,10 +52,10 @@ private func volume(at key: String, _ value: String) -> [Object] {
 
 private let claiming: JSON = ["volumes": [["name": "d", "persistentVolumeClaim": ["claimName": "data"]]]]
 
-private func losses(_ objects: [Object], voters: [Voter]? = nil) throws -> [MachineLoss] {
+private func losses(_ objects: [Object], voters: [Quorum.Voter]? = nil) throws -> [MachineLoss] {
     var picture = ClusterPicture()
     for object in objects { try picture.add(object.json, of: object.resource) }
-    return picture.losses(voters: voters ?? [Voter(name: "x", host: "x", isReady: true, peers: [])])
+    return picture.losses(among: Quorum(voters ?? [Quorum.Voter(name: "x", host: "x", isReady: true, peers: [])]))
 }
 
 /// The loss of `w1`, in a cluster that also has `w2`.
@@ -83,7 +84,7 @@ private func loss(_ objects: [Object], other: Object = node("w2")) throws -> Mac
     @Test func `the control plane survives if linked, ready masters are left as a majority`() throws {
         func survivals(_ peers: [Set<String>], unready: String = "") throws -> [Bool] {
             let voters = zip(["m1", "m2", "m3"], peers).map {
-                Voter(name: $0, host: $0, isReady: $0 != unready, peers: $1)
+                Quorum.Voter(name: $0, host: $0, isReady: $0 != unready, peers: $1)
             }
             return try losses([node("w1")], voters: voters).map(\.controlPlaneSurvives)
         }
@@ -96,8 +97,8 @@ private func loss(_ objects: [Object], other: Object = node("w2")) throws -> Mac
 
     @Test func `a master whose API is silent still votes for those that hear its store`() throws {
         func survivals(m3Hears peers: Set<String>) throws -> [Bool] {
-            let silent = ["m1", "m2"].map { Voter(name: $0, host: $0, isReady: false, peers: nil) }
-            let voters = silent + [Voter(name: "m3", host: "m3", isReady: true, peers: peers)]
+            let silent = ["m1", "m2"].map { Quorum.Voter(name: $0, host: $0, isReady: false, peers: nil) }
+            let voters = silent + [Quorum.Voter(name: "m3", host: "m3", isReady: true, peers: peers)]
             return try losses([node("w1")], voters: voters).map(\.controlPlaneSurvives)
         }
         #expect(try survivals(m3Hears: ["m1", "m2"]) == [true, true, false, true])
@@ -105,7 +106,8 @@ private func loss(_ objects: [Object], other: Object = node("w2")) throws -> Mac
     }
 
     @Test func `a master and a node with one address are one machine`() throws {
-        let found = try losses([node("w1")], voters: [Voter(name: "m1", host: "address-w1", isReady: true, peers: [])])
+        let found = try losses(
+            [node("w1")], voters: [Quorum.Voter(name: "m1", host: "address-w1", isReady: true, peers: [])])
         #expect(found.map(\.text) == ["if w1 dies: the control plane STOPS, so no pod is replaced"])
     }
 

@@ -15,12 +15,12 @@ struct NodeTrialTests {
     @Test func `lost packets are no fault, a run of them is, and its text stays until two successes`() {
         var streak = TrialStreak()
         for _ in 0..<20 {
-            for _ in 1..<TrialMiss.usualRepeats { streak.record(TrialMiss("silent")) }
+            for _ in 1..<TrialMiss.usualRepeats { streak.record(TrialMiss(TrialFailure("silent"))) }
             #expect(!streak.isFailed)
             streak.record(nil)
         }
-        for _ in 0..<TrialMiss.usualRepeats { streak.record(TrialMiss("silent")) }
-        for _ in 0..<30 { streak.record(TrialMiss("refused")) }
+        for _ in 0..<TrialMiss.usualRepeats { streak.record(TrialMiss(TrialFailure("silent"))) }
+        for _ in 0..<30 { streak.record(TrialMiss(TrialFailure("refused"))) }
         streak.record(nil)
         #expect(streak.outcome == .failed("silent"))
         streak.record(nil)
@@ -29,10 +29,10 @@ struct NodeTrialTests {
 
     @Test func `a worker that returns gets new patience, and causes that alternate still end in a fault`() {
         var streak = TrialStreak()
-        for _ in 0..<10 { streak.record(TrialMiss("away", repeats: 12)) }
-        for _ in 0..<2 { streak.record(TrialMiss("blocked")) }
+        for _ in 0..<10 { streak.record(TrialMiss(TrialFailure("away"), repeats: 12)) }
+        for _ in 0..<2 { streak.record(TrialMiss(TrialFailure("blocked"))) }
         #expect(streak.outcome == nil)
-        for number in 0..<6 { streak.record(TrialMiss("cause \(number % 2)")) }
+        for number in 0..<6 { streak.record(TrialMiss(TrialFailure("cause \(number % 2)"))) }
         #expect(streak.isFailed)
     }
 
@@ -81,6 +81,18 @@ struct NodeTrialTests {
         let restarted = TrialReport(pending: [.dns, .service, .masters, .setup]).added(to: first, now: 9_000_000_000)
         #expect(!NodeObject.differs(restarted, first))
         #expect(TrialReport().added(to: first, now: 9_000_000_000) == ready)
+    }
+
+    @Test func `the Node has the path, peer and grade of each failure, also while a restarted worker has no result`() {
+        let failures = [
+            TrialFailure("a; b", path: .pods, peer: "w2"), TrialFailure("c", path: .pods, peer: "w3", grade: .lossy)
+        ]
+        let report = TrialReport(outcomes: [.podNetwork: .failing(failures), .setup: .failed("differs")])
+        var node: JSON = ["status": report.added(to: [:], now: 0)]
+        node["metadata", "annotations", NodeTrial.annotation] = report.annotation(for: node).map(JSON.string)
+        for (trial, outcome) in report.outcomes { #expect(trial.outcome(in: node) == outcome) }
+        #expect(TrialReport(pending: [.podNetwork, .setup]).annotation(for: node) == report.annotation(for: node))
+        #expect(TrialReport(outcomes: [.podNetwork: .passed, .setup: .failed("differs")]).annotation(for: node) == nil)
     }
 
     @Test func `the later trials have a condition only while they fail`() {

@@ -116,7 +116,7 @@ struct PathTrialTests {
         try run("nft 'table ip wall { chain c { type filter hook input priority 0; udp dport 8472 drop; }; }'")
         let blocked = settle(trials, plan) { _ in trials.reachesNoPeer }
         let text = "\(blocked[.podNetwork] ?? .unknown)"
-        #expect(blocked[.service] == .passed)
+        #expect(blocked[.service] == .passed && blocked[.podNetwork]?.failures.map(\.peer) == ["w2", "w2"])
         #expect(text.contains("pods on w2 (10.244.2.255): no answer") && text.contains("(fd00:10:244:2:ffff:"))
 
         var bypassing = plan
@@ -126,7 +126,8 @@ struct PathTrialTests {
 
         try run("nft delete table ip wall; echo 0 >/proc/sys/net/ipv4/ip_forward")
         let stopped = settle(trials, plan) { $0[.service] != .passed }
-        #expect(stopped[.service] == .failed("the trial Service at 10.96.0.0: no answer"))
+        #expect(
+            stopped[.service] == .failing([TrialFailure("the trial Service at 10.96.0.0: no answer", path: .service)]))
 
         try run("echo 1 >/proc/sys/net/ipv4/ip_forward; ip link delete \(TrialPod.device)")
         #expect(settle(trials, plan) { $0 == well } == well)

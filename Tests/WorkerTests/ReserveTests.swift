@@ -21,7 +21,7 @@ struct ReserveTests {
         var ledger = ReserveLedger()
         let areLow: [Bool] = [85, 91, 100, 85, 79].map { used in
             ledger.record(.connections, ReserveLedger.Level(used: used, of: 100, "100 entries"))
-            return ledger.outcome == .failed("its conntrack table (100 entries) is nearly used up")
+            return ledger.outcome.text == "its conntrack table (100 entries) is nearly used up"
         }
         #expect(areLow == [false, true, true, true, false])
         ledger.record(.connections, ReserveLedger.Level(used: 5, of: 0, "0 entries"))
@@ -42,7 +42,7 @@ struct ReserveTests {
             let limits = ProcessLimits(groups: groups.map { root + $0.0 })
             ledger.record(.processes, try limits.processes)
             ledger.record(.descriptors, try limits.descriptors)
-            #expect(ledger.failure == "its limit of processes and threads (100) is nearly used up")
+            #expect(ledger.outcome.text == "its limit of processes and threads (100) is nearly used up")
         }
     }
 

@@ -190,6 +190,11 @@ package final class APIServer: HTTPService {
     /// Makes `/readyz` fail, while everything is still served.
     package func announceShutdown() { draining.store(true, ordering: .releasing) }
 
+    /// The checks of `/readyz` that fail now, each with its reason.
+    package var failedChecks: [String: String] {
+        health.readinessFailures(isDraining: draining.load(ordering: .acquiring))
+    }
+
     /// Ends the watches of clients evenly within `period`, but no slower than 200 a second, as kube-apiserver does.
     package func endWatches(within period: TimeAmount) async { await feed.dismissClients(within: period) }
 

@@ -1,6 +1,7 @@
 // On the way back, every machine stops its master and tells the others where its log ends. The longest log has each
 // acknowledged write, by the rule of Raft's elections, so no master has to run. No I/O.
 import API
+import Turns
 
 /// A machine reports this about its stopped master. The master stays stopped while others may rely on the report.
 package enum Standing: Hashable, Sendable {
@@ -86,7 +87,7 @@ package struct Tally: Sendable {
         // The voters do not ask a learner, so it must not act on its own log.
         guard longest.machine == own, voters.contains(own) else { return .follows }
         if isOrphan { return .converts(isComplete: false) }
-        if missing.count <= voters.count / 2 { return .converts(isComplete: true) }
+        if !Quorum.isMet(by: missing.count, of: voters.count) { return .converts(isComplete: true) }
         return lost.isSuperset(of: missing) ? .converts(isComplete: false) : .lacksLogs(of: missing)
     }
 }

@@ -3,6 +3,7 @@ import API
 import APIServer
 import Controllers
 import Encryption
+import Health
 import Identity
 import KVReplica
 import LeaderWork
@@ -26,7 +27,7 @@ struct LeaderTaskFactory {
     let encryption: ValueEncryption?
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
-    let peers: MasterPeers
+    let surveyor: MasterSurveyor
     let history: HistoryTask
     let group: any EventLoopGroup
     let logger: Logger
@@ -36,7 +37,7 @@ struct LeaderTaskFactory {
     ]
 
     /// Creates all leader tasks of this master, in starting order.
-    func all() throws -> [any LeaderTask] {
+    func all() -> [any LeaderTask] {
         let scheduler = makeScheduler()
         controllers.consult({ scheduler.choice(forCopyOf: $0) }, spare: { scheduler.spare(for: $0, isNamed: $1) })
         cacheStatus.follow { [controllers] in
@@ -44,17 +45,17 @@ struct LeaderTaskFactory {
                 $0[$1.groupResource, default: []].insert("scheduler")
             }
         }
-        return try LeaderTaskName.allCases.compactMap { name in
+        return LeaderTaskName.allCases.compactMap { name in
             if configuration.isInSafeMode && name != .bootstrap && name != .encryption { return nil }
             if configuration.standIn != nil && !Self.tasksOfStandIn.contains(name) { return nil }
-            guard let leaderTask = try make(name, scheduler) else { return nil }
+            guard let leaderTask = make(name, scheduler) else { return nil }
             precondition(type(of: leaderTask).taskName == name, "\(name) was created as \(type(of: leaderTask))")
             return leaderTask
         }
     }
 
     /// Creates a leader task; nil if this master is configured without it.
-    private func make(_ name: LeaderTaskName, _ scheduler: SchedulerLoop) throws -> (any LeaderTask)? {
+    private func make(_ name: LeaderTaskName, _ scheduler: SchedulerLoop) -> (any LeaderTask)? {
         switch name {
         case .controllers: controllers
         case .scheduler: scheduler
@@ -62,21 +63,17 @@ struct LeaderTaskFactory {
         case .bootstrap:
             BootstrapTask(
                 configuration: configuration, identity: identity, replica: replica, catalogue: server.catalogue,
-                peers: peers, logger: logger)
+                surveyor: surveyor, logger: logger)
         case .components:
             ComponentPodTask(
-                tls: try MasterNode.clientTLS(identity, try identity.masterCertificate()), port: configuration.apiPort,
-                version: version, replica: replica,
-                caches: controllers.caches, group: group, logger: logger)
+                surveyor: surveyor, version: version, caches: controllers.caches, group: group, logger: logger)
         case .encryption: encryption
         case .handover: makeHandover(scheduler)
         case .history: history
         case .strikes: StrikeTask(replica, logger)
         case .offsite: configuration.machine.offsiteCommand.map { OffsiteTask(command: $0, replica, logger) }
         case .identityLeases:
-            IdentityLeaseTask(logger) { [peers, ownName = configuration.name] in
-                await [ownName] + peers.query("/tern/status").keys.sorted()
-            }
+            IdentityLeaseTask(logger) { [surveyor] in await surveyor.survey(age: .seconds(10)).reports.map(\.name) }
         }
     }
 }
@@ -94,15 +91,12 @@ extension LeaderTaskFactory {
         let cluster = HandoverTask.Cluster { [controllers] in
             await controllers.waitForCaches()
             await scheduler.waitForCaches()
-        } findSuccessors: { [peers, ownName = configuration.name] in
-            let statuses = await peers.query("/tern/status")
-            return peers.members.filter { $0.role == .voter }.map(\.name).filter { name in
-                guard let status = statuses[name] else { return false }
-                return status[CacheStatus.field] == true && status["leader"]?.string == ownName
-                    && status["isBehind"] == false
-            }
-        } transfer: { [replica, peers] name in
-            guard let member = peers.members.first(where: { $0.name == name }) else { return }
+        } findSuccessors: { [surveyor, ownName = configuration.name] in
+            await surveyor.survey(age: .zero).masters.filter(\.isVoter).compactMap(\.report).filter {
+                $0.name != ownName && $0.hasFilledCaches && $0.leader == ownName && !$0.isBehind
+            }.map(\.name)
+        } transfer: { [replica, surveyor] name in
+            guard let member = surveyor.peers.members.first(where: { $0.name == name }) else { return }
             try await replica.transferLeadership(to: member.id)
         }
         return HandoverTask(cacheStatus, cluster, logger: logger)

@@ -7,6 +7,7 @@ import Access
 import Admission
 import Controllers
 import Encryption
+import Health
 import Identity
 import KVCore
 import KVEtcd
@@ -52,8 +53,7 @@ package final class MasterNode: Sendable {
     private let history: HistoryTask
     private let outcomes: OutcomeWatch
     private let recordUpdater: ClusterRecordUpdater
-    /// Queries the other masters.
-    private let peers: MasterPeers
+    private let readiness: MasterReadiness
     private let service: MasterService
     /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
@@ -123,17 +123,19 @@ package final class MasterNode: Sendable {
         // Heartbeats and writes of Leases get their own executor, so that they do not queue behind other writes.
         let urgent: UrgentLoop = UrgentLoop()
         (settings.leaseExecutor, settings.upgraded) = (urgent, UpgradedConnections())
-        peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
-        let health = try HealthWatch(configuration, identity, replica, peers, logger)
-        let dashboard = Dashboard(replica: replica, peers: peers, health: { health.tree })
-        (settings.pages, settings.unreachability) = (dashboard, { health.unreachability })
+        let peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
+        let (surveyor, nodes, probes) = (MasterSurveyor(replica, peers), NodeWatch(replica), WorkerProbes())
+        let health = try HealthWatch(configuration, identity, replica, surveyor, nodes, logger)
+        let dashboard = Dashboard(replica, surveyor, health)
+        readiness = MasterReadiness(replica, nodes)
+        (settings.pages, settings.unreachability) = (dashboard, { [readiness] in readiness.unreachability })
         tracer = try configuration.tracing.map {
             try Tracer($0, service: "tern-master", instance: configuration.name, group: group, logger: logger)
         }
         tracer?.count(in: metrics)
         watchdog = LoopWatchdog(configuration, replica, logger)
         (settings.tracer, settings.monitor) = (tracer, watchdog.monitor)
-        clientDisconnector = ClientDisconnector(replica, peers, health, logger)
+        clientDisconnector = ClientDisconnector(replica, peers, probes, logger)
         settings.terms = { [clientDisconnector] in clientDisconnector.term(hearing: $0) }
         if let encryption { settings.plugins = { encryption.health } }
         var policies = Self.policies(configuration, identity, metrics)
@@ -146,8 +148,6 @@ package final class MasterNode: Sendable {
         server = APIServer(
             settings, store: encryption?.store ?? replica, schema: .standard, policy: Policy(policies),
             metrics: metrics, group: group, logger: logger.forComponent("kube-apiserver"))
-        StoreMetrics(metrics).follow(replica)
-        metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         serving = try ServingCertificate(configuration, identity, logger)
         trials = MasterTrials(configuration, replica, serving, offerer, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
@@ -158,8 +158,8 @@ package final class MasterNode: Sendable {
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
         Self.observe(&options, metrics, watchdog, logger)
         let controllers = ControllerGroup(client: controllerClient, options: options)
-        outcomes = OutcomeWatch(configuration, server, controllers, replica, logger)
-        history = HistoryTask(configuration, replica, controllers.caches, peers, serving, logger)
+        outcomes = OutcomeWatch(configuration, server, controllers, replica, probes, logger)
+        history = HistoryTask(replica, controllers.caches, surveyor, configuration.build, logger)
         service = MasterService(
             server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
             configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
@@ -168,18 +168,18 @@ package final class MasterNode: Sendable {
             returning: ReturningNodes(identity.clusterCA, configuration.nodeReturnDays, server.client(), logger),
             heartbeats: HeartbeatService(
                 controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health,
-            dashboard: dashboard, turn: TurnDesk(replica, peers), stop: PlannedStop(configuration.stop))
+            dashboard: dashboard, surveyor: surveyor, probes: probes, webhooks: WebhookMetrics(metrics),
+            quota: QuotaKeeper(configuration, replica, surveyor, logger), stop: PlannedStop(configuration.stop))
         http = Self.httpServer(configuration, serving, service, group, logger, upgraded: settings.upgraded)
         spread = ClientSpread(server.objects, http, address: configuration.advertiseAddress)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)
-        leaderTasks = LeaderTasks(
-            try LeaderTaskFactory(
-                configuration: configuration, identity: identity, replica: replica, server: server,
-                version: settings.gitVersion, controllers: controllers,
-                schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, peers: peers, history: history, group: group, logger: logger
-            ).all())
+        let factory = LeaderTaskFactory(
+            configuration: configuration, identity: identity, replica: replica, server: server,
+            version: settings.gitVersion, controllers: controllers,
+            schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
+            monitor: watchdog.monitor, surveyor: surveyor, history: history, group: group, logger: logger)
+        leaderTasks = LeaderTasks(factory.all())
         recordUpdater = .init(directory: configuration.identityDirectory, replica: replica, logger: logger)
     }
 
@@ -194,9 +194,11 @@ package final class MasterNode: Sendable {
         try keyCheck.start(
             replica, encryption, acceptsUnreadable: configuration.encryption.acceptsUnreadable, logger)
         OffsiteStanding.follow(replica, in: metrics)
+        StoreMetrics(metrics).follow(replica)
+        metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         server.start()
         serving.follow(server)
-        service.dashboard.follow(status: { [weak self] in self?.service.status() })
+        service.surveyor.follow(own: { [weak self] in self?.service.status() })
         let port = try await http.start()
         if let etcd { _ = try await etcd.start() }
         await serveComponents()
@@ -211,9 +213,9 @@ package final class MasterNode: Sendable {
         clientDisconnector.start(http) { [server] in server.dismissClients() }
         // The verdict would warn a test suite that it has one master and no backups.
         if configuration.standIn == nil {
-            service.health.start(
-                metrics: metrics, outcomes: outcomes, status: { [service] in service.status() },
-                onChange: { [history] in history.observe($0) })
+            service.health.start(metrics: metrics, outcomes: outcomes) { [history] in history.observe($0) }
+            service.quota.start()
+            readiness.start()
             service.notifier.start()
         }
         // A joining master starts as a learner. This publishes its name and promotes it to a voter.
@@ -252,7 +254,7 @@ package final class MasterNode: Sendable {
         serving.stop()
         await encryption?.stop()
         await loopbackClient.shutdown()
-        await peers.shutdown()
+        await service.surveyor.peers.shutdown()
         await tracer?.stop()
         await replica.stop()
     }
@@ -263,7 +265,7 @@ package final class MasterNode: Sendable {
         let client: InProcessClient = server.client()
         await EndpointPublisher(
             bootstrap: Bootstrap(client: client, configuration: settings), client: client,
-            serviceAddress: configuration.serviceAddress, replica: replica, peers: peers, logger: logger
+            serviceAddress: configuration.serviceAddress, replica: replica, surveyor: service.surveyor, logger: logger
         ).leave()
     }
 
@@ -273,6 +275,8 @@ package final class MasterNode: Sendable {
         watchdog.stop()
         clientDisconnector.stop()
         service.health.stop()
+        service.quota.stop()
+        readiness.stop()
         service.notifier.stop()
         leaderTasks.end()
         do {
@@ -336,7 +340,7 @@ package final class MasterNode: Sendable {
             heartbeatMilliseconds: configuration.heartbeatMilliseconds,
             electionMilliseconds: configuration.electionMilliseconds)
         result.cut = configuration.machine.cut
-        result.stateBytesMax = HealthWatch.ownQuotaBytes(chosen: configuration.quotaBytes)
+        result.stateBytesMax = Int(QuotaKeeper.ownQuota(configuration).ownBytes)
         result.compactsEarly = true
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.

@@ -6,6 +6,7 @@ import API
 import APIClient
 import APIServer
 import Access
+import Admission
 import Encryption
 import Health
 import Identity
@@ -29,6 +30,8 @@ struct MasterService: HTTPService {
     private static let prefix = "/tern/"
     /// A client may read these with the right to monitor, or with a role for the path.
     private static let monitorPaths: Set<String> = [Verdict.mastersPath, HistoryStore.path, Turn.path]
+    /// The report names the webhooks that have refused a request within this time.
+    private static let refusalSeconds: Double = 120
     let server: APIServer
     let replica: Replica
     /// PEM of the cluster's CA.
@@ -48,7 +51,10 @@ struct MasterService: HTTPService {
     let heartbeats: HeartbeatService
     let health: HealthWatch
     let dashboard: Dashboard
-    let turn: TurnDesk
+    let surveyor: MasterSurveyor
+    let probes: WorkerProbes
+    let webhooks: WebhookMetrics
+    let quota: QuotaKeeper
     let stop: PlannedStop
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
@@ -84,7 +90,7 @@ struct MasterService: HTTPService {
     /// certificate's `isUser` means that the cluster's CA verified it, so that its subject is the user.
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         guard Self.isHandledHere(request.path) else {
-            if request.path == "/livez" { health.hear(request) }
+            if request.path == "/livez" { probes.hear(request) }
             if stop.refuses(request, response) { return }
             guard let reason = notServingReason else { return server.respond(to: request, response) }
             return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
@@ -121,7 +127,8 @@ struct MasterService: HTTPService {
                 sendJSON(response, 200, withKeys(settings), more: heartbeats.rebalancer.settingsHeaders())
             }
         }
-        if request.path == "/tern/status", request.query(HealthWatch.roundParameter) != nil, Self.isFromMaster(request)
+        if request.path == MasterReport.path, request.query(MasterSurveyor.roundParameter) != nil,
+            Self.isFromMaster(request)
         {
             return serve(request, response)
         }
@@ -135,13 +142,12 @@ struct MasterService: HTTPService {
         }
     }
 
-    /// Whether this is a master-to-master request. It needs no RBAC role, because a leader of an older version would
-    /// not have created one.
+    /// Whether this is a master-to-master request. It needs no RBAC role, so masters reach each other without a majority.
     private static func isFromMaster(_ request: HTTPRequest) -> Bool {
         guard request.method == "GET", let master = request.clientCertificate, master.isUser else { return false }
         return switch master.commonName {
         case Authenticator.kubeletClientName: request.path.hasPrefix(ComponentLogs.prefix)
-        case Bootstrap.masterName: ["/tern/status", Dashboard.writesPath].contains(request.path)
+        case Bootstrap.masterName: [MasterReport.path, Dashboard.writesPath].contains(request.path)
         default: false
         }
     }
@@ -157,11 +163,15 @@ struct MasterService: HTTPService {
         }
         switch (request.method, request.path) {
         case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
-        case ("GET", "/tern/status"): sendJSON(response, 200, status())
-        case ("GET", Verdict.mastersPath): Task { sendJSON(response, 200, await dashboard.masters(own: status())) }
+        case ("GET", MasterReport.path):
+            var report = status()
+            if request.query(MasterReport.verdictParameter) != nil { report["health"] = health.verdict.tree }
+            sendJSON(response, 200, report)
+        case ("GET", Verdict.mastersPath):
+            Task { sendJSON(response, 200, dashboard.masters(await surveyor.survey(age: .zero))) }
         case (_, Turn.path):
             Task {
-                let answer = await turn.answer(request, own: status)
+                let answer = await TurnDesk(replica, surveyor).answer(request)
                 sendJSON(response, answer.code, answer.body)
             }
         case ("GET", HistoryStore.path):
@@ -198,7 +208,16 @@ struct MasterService: HTTPService {
     /// The answer to `/tern/status`.
     func status() -> JSON {
         var status = MasterStatus.json(replica.status)
-        status[MasterVitals.field] = health.vitals(replica.status, notServing: notServingReason)
+        var vitals = health.vitals(replica.status, notServing: notServingReason)
+        vitals.quotaBytes = quota.ownBytes
+        status["vitals"] = vitals.tree
+        status["failedChecks"] = JSON(notServingReason.map { ["membership": $0] } ?? server.failedChecks)
+        status["build"] = JSON(ProgramBuild.metricLabels(of: configuration.build))
+        status["apiPort"] = .int(Int64(configuration.apiPort))
+        for (name, count) in webhooks.refusals(since: Timestamp.nowSeconds() - Self.refusalSeconds) where count > 0 {
+            status["webhookRefusals", name] = .int(Int64(count))
+        }
+        status["unavailableAPIServices"] = .array(server.catalogue.current.unavailableServices.map { .string($0) })
         status["startedAt"] = .string(startedAt)
         status["offsite"] = OffsiteStanding(in: replica)?.tree
         if let address = serving.names.sharedAddress {
@@ -207,10 +226,10 @@ struct MasterService: HTTPService {
         }
         status["trials"] = .array((trials.current + health.kubeletTrials).map(\.tree))
         if replica.view().get(Key(ClusterConfig.key)) != nil { status[ClusterConfig.statusField] = true }
-        status[HistoryTask.statusField] = history.report
-        status[CacheStatus.field] = .bool(cacheStatus.isFilled)
+        status["journal"] = history.report
+        status["hasFilledCaches"] = .bool(cacheStatus.isFilled)
         for (resource, loops) in cacheStatus.waits.sorted(by: { $0.key < $1.key }) {
-            status[MasterReport.waitsField, resource] = .array(loops.sorted().map { .string($0) })
+            status["cacheWaits", resource] = .array(loops.sorted().map { .string($0) })
         }
         status["loops"] = .array(
             monitor.troubles.map {

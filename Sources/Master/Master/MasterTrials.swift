@@ -68,7 +68,11 @@ final class MasterTrials: Sendable {
                 case .unknown: .unknown
                 case .connected: .passed
                 case .silent: .failed("no message arrives from \(member.name), whose store is at \(address)")
-                case .lossy: .failed("packets to the store of \(member.name) at \(address) \(MasterTrial.lossEnding)")
+                case .lossy:
+                    .failing([
+                        TrialFailure(
+                            "packets to the store of \(member.name) at \(address) are often lost", grade: .lossy)
+                    ])
                 case .unreachable: .failed("no connection can be made to the store of \(member.name) at \(address)")
                 }
             return MasterTrial(.link, target: member.name, outcome)

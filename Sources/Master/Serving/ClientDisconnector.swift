@@ -6,7 +6,6 @@ import KVCore
 import KVReplica
 import LeaderWork
 import Logging
-import Monitoring
 import NIOCore
 import NetHTTP
 import Raft
@@ -40,12 +39,12 @@ package final class ClientDisconnector: Sendable {
 
     private let replica: Replica
     private let peers: MasterPeers
-    private let health: HealthWatch
+    private let probes: WorkerProbes
     private let logger: Logger
     private let state: Mutex<State>
 
-    package init(_ replica: Replica, _ peers: MasterPeers, _ health: HealthWatch, _ logger: Logger) {
-        (self.replica, self.peers, self.health, self.logger) = (replica, peers, health, logger)
+    package init(_ replica: Replica, _ peers: MasterPeers, _ probes: WorkerProbes, _ logger: Logger) {
+        (self.replica, self.peers, self.probes, self.logger) = (replica, peers, probes, logger)
         let settings = replica.configuration
         let timeout = Duration.milliseconds(Int64(settings.raft.electionTicksMax) * settings.tickMilliseconds)
         state = Mutex(State(plan: DismissalPlan(electionTimeoutMax: timeout)))
@@ -138,7 +137,7 @@ package final class ClientDisconnector: Sendable {
             logger.log(
                 level: interruption.obstacle == .noLeader ? .info : .warning,
                 "this master asks its clients to reconnect to another one, because \(interruption.reason)")
-            let hearsWorker: Bool = health.hearsWorker
+            let hearsWorker: Bool = probes.hearsWorker
             disconnectClients(
                 endsWatches: state.withLock {
                     $0.plan.endsWatches(in: interruption, wouldHear: hearsWorker || $0.hearsMasters, now: now)

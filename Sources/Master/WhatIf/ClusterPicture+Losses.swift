@@ -1,17 +1,18 @@
 // Answers for each machine what its death would do: to the masters' majority, to workloads and to volumes. A master and
 // a node with the same name or address are one machine.
 import API
+import Turns
 
 extension ClusterPicture {
     /// One answer for each machine, sorted by name.
-    package func losses(voters: [Voter]) -> [MachineLoss] {
+    package func losses(among quorum: Quorum) -> [MachineLoss] {
         let sorted: [JSON] = pods.sorted { $0.key < $1.key }.map(\.value)
         let podsByNode: [String: [JSON]] = Dictionary(grouping: sorted, by: \.boundNode)
         let (workloads, claims) = (workloadsOnOneNode(sorted), claimsOnOneNode(sorted))
-        let mastersByMachine: [String: [Voter]] = Dictionary(grouping: voters) { machine(of: $0) }
+        let mastersByMachine: [String: [Quorum.Voter]] = Dictionary(grouping: quorum.voters) { machine(of: $0) }
         return Set(nodes.keys).union(mastersByMachine.keys).sorted().map { machine in
             let lost: Set<String> = Set(mastersByMachine[machine, default: []].map(\.name))
-            var loss = MachineLoss(machine: machine, controlPlaneSurvives: voters.haveMajority(without: lost))
+            var loss = MachineLoss(machine: machine, controlPlaneSurvives: quorum.exists(without: lost))
             loss.allReplicas = workloads[machine, default: []].sorted()
             loss.onlyVolumes = claims[machine, default: []]
             guard let node = nodes[machine], let residents = podsByNode[machine] else { return loss }
@@ -23,7 +24,7 @@ extension ClusterPicture {
         }
     }
 
-    private func machine(of voter: Voter) -> String {
+    private func machine(of voter: Quorum.Voter) -> String {
         if nodes[voter.name] != nil { return voter.name }
         let same: [JSON] = nodes.values.filter { node in
             (node["status", "addresses"]?.elements ?? []).contains { $0["address"]?.string == voter.host }

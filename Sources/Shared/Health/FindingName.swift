@@ -14,7 +14,6 @@ package enum FindingName: String, CaseIterable, Sendable {
     case masterAPIBlocked = "master-api-blocked"
     case masterAPISlow = "master-api-slow"
     case masterNotReady = "master-not-ready"
-    case masterOutdated = "master-outdated"
     case masterLearner = "master-learner"
     case masterSafeMode = "master-safe-mode"
     case masterFilesLost = "master-files-lost"
@@ -88,7 +87,7 @@ package enum FindingName: String, CaseIterable, Sendable {
         case .noMajority: .leader
         case .singleMaster, .twoMasters, .mastersDiffer: .masters
         case .plannedWork, .turnOverdue: .turn
-        case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterOutdated, .masterLearner,
+        case .masterDown, .masterAPIBlocked, .masterAPISlow, .masterNotReady, .masterLearner,
             .masterSafeMode, .masterReserveLow, .masterFilesLost,
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
@@ -145,7 +144,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     /// takes them from a master, which knows how long they have lasted.
     var showsAtOneLook: Bool {
         switch self {
-        case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
+        case .verdictMissing, .evidenceOld, .masterMemoryLow, .masterTrialUnknown, .linkDown,
             .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
         case .podsWait, .masterReserveLow, .clusterReserveLow, .volumeOverSize: false

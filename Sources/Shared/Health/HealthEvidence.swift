@@ -3,15 +3,17 @@
 import API
 import Fencing
 import System
+import Turns
 
 package struct HealthEvidence: Sendable {
     /// Older evidence says nothing about the present.
     package static let ageMax: Duration = .seconds(15)
+    /// The workers may miss a master for so long after it answers again.
+    package static let silenceEcho: Duration = .seconds(6)
 
     /// The members that have an API.
     package var masters: [MasterEvidence]
-    /// The number of members that only vote.
-    package var witnessCount: Int = 0
+    package let quorum: Quorum
     /// The time since the masters were asked.
     package var mastersAge: Duration = .zero
     /// The masters that were silent some seconds ago. The workers may still miss them.
@@ -22,35 +24,9 @@ package struct HealthEvidence: Sendable {
     package var authorityEnd: Double?
     package var remedies: Remedies
 
-    package init(masters: [MasterEvidence], nodes: NodesEvidence? = nil, remedies: Remedies) {
-        (self.masters, self.nodes, self.remedies) = (masters, nodes, remedies)
-    }
-
-    /// Whether each of two or more ready nodes misses this master, and reaches another one.
-    package func isMissedByAllNodes(master name: String) -> Bool {
-        guard let nodes, nodes.troubled.count == nodes.count, let own = masters.first(where: { $0.name == name })
-        else { return false }
-        let ready: [NodeEvidence] = nodes.troubled.filter { $0.readiness == .ready }
-        return ready.count > 1 && ready.allSatisfy { $0.isCutOff(from: own) && !masters.allSatisfy($0.isCutOff) }
-    }
-}
-
-package struct MasterEvidence: Sendable {
-    /// The result of a bare connection to the API port. The kernel answers it, however busy the master is.
-    package enum Port: Sendable { case open, closed, unreachable }
-
-    package var name: String
-    package var host: String
-    package var isVoter: Bool
-    /// Nil if the master did not answer.
-    package var report: MasterReport?
-    /// Nil if it was not tried.
-    package var port: Port?
-    /// A master gives this advice once it has stopped because its leader has another history.
-    package var forkRemedy: String?
-
-    package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?, port: Port? = nil) {
-        (self.name, self.host, self.isVoter, self.report, self.port) = (name, host, isVoter, report, port)
+    package init(_ survey: MasterSurvey, nodes: NodesEvidence? = nil, remedies: Remedies) {
+        (masters, quorum) = (survey.masters, survey.quorum)
+        (self.nodes, self.remedies) = (nodes, remedies)
     }
 }
 
@@ -69,6 +45,16 @@ package struct NodesEvidence: Sendable {
     /// From a list that was just read.
     package init(_ nodes: [JSON]) {
         self.init(count: nodes.count, troubled: nodes.map { NodeEvidence($0) }.filter { !$0.isWell }, age: .zero)
+    }
+
+    /// Whether the requests of each of two or more ready nodes fail at the master on `host`, and reach another of the
+    /// masters' `hosts`. On a path that only loses packets often, they succeed.
+    package func allMiss(masterAt host: String, among hosts: [String]) -> Bool {
+        let missed: [Set<String>] = troubled.filter { $0.readiness == .ready }.map { node in
+            Set(node.failures(of: .masters).filter { $0.grade == .failing }.compactMap(\.peer))
+        }
+        return troubled.count == count && missed.count > 1
+            && missed.allSatisfy { $0.contains(host) && !$0.isSuperset(of: hosts) }
     }
 }
 
@@ -124,22 +110,10 @@ package struct NodeEvidence: Hashable, Sendable {
             && overSizeClaims.isEmpty
     }
 
-    func misses(_ master: MasterEvidence) -> Bool {
-        guard case .failed(let text) = trials[.masters] else { return false }
-        return text.contains("\(NodeTrial.missedMaster)\(master.host.bracketed):")
-    }
+    /// The failed paths of the node to this master.
+    func misses(_ master: MasterEvidence) -> [TrialFailure] { failures(of: .masters).filter { $0.peer == master.host } }
 
-    /// Whether the node's requests to the master fail. On a path that only loses packets often, they succeed.
-    func isCutOff(from master: MasterEvidence) -> Bool {
-        guard case .failed(let text) = trials[.masters] else { return false }
-        return text.split(separator: TrialOutcome.separator).contains {
-            $0.contains("\(NodeTrial.missedMaster)\(master.host.bracketed):") && !$0.hasSuffix(MasterTrial.lossEnding)
-        }
-    }
-
-    var lowReserves: [Reserve] {
-        if case .failed(let text) = trials[.reserves] { Reserve.named(in: text) } else { [] }
-    }
+    func failures(of trial: NodeTrial) -> [TrialFailure] { trials[trial]?.failures ?? [] }
 
     private static func readiness(_ condition: JSON?, of node: JSON) -> Readiness {
         guard let condition else { return .joining("it has not reported yet") }

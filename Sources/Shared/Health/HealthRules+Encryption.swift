@@ -6,19 +6,13 @@ extension HealthRules {
 
     func unencryptedPairs(among nodes: [NodeEvidence]) -> [Symptom] {
         // Both ends of a pair may report it. The last report of a node that is not ready is old.
-        let reported: [Substring] = nodes.filter { $0.readiness == .ready }.flatMap { node -> [Substring] in
-            guard case .failed(let text) = node.trials[.encryption] else { return [] }
-            return text.split(separator: TrialOutcome.separator)
-        }
-        let pairs: [Substring] = Set(reported).sorted()
+        let reported: [TrialFailure] = nodes.filter { $0.readiness == .ready }.flatMap { $0.failures(of: .encryption) }
+        let pairs: [String] = Set(reported.map(\.text)).sorted()
         guard !pairs.isEmpty else { return [] }
-        let listed: [Substring] = pairs.prefix(Self.pairsListedMax) + (pairs.count > Self.pairsListedMax ? ["..."] : [])
+        let listed: [String] = pairs.prefix(Self.pairsListedMax) + (pairs.count > Self.pairsListedMax ? ["..."] : [])
         let remedy: String =
             "give every worker --encrypt-pod-traffic and the package wireguard-tools, and open port 8473/udp between "
             + "them: docs/operate/network.md"
-        return [
-            Symptom(
-                .podTrafficUnencrypted, Self.cluster, listed.joined(separator: TrialOutcome.separator), remedy: remedy)
-        ]
+        return [Symptom(.podTrafficUnencrypted, Self.cluster, listed.joined(separator: "; "), remedy: remedy)]
     }
 }

@@ -1,5 +1,6 @@
 // The rules about masters, their links and the store. No I/O.
 import API
+import Turns
 
 extension HealthRules {
     private static let mebibyte: Int64 = 1 << 20
@@ -27,7 +28,7 @@ extension HealthRules {
     /// A master that was rolled back to before a restore runs, but belongs to a cluster that is gone. Its report would
     /// only blame the network.
     static func withoutEarlierGenerations(_ all: HealthEvidence) -> HealthEvidence {
-        let serving: [MasterVitals] = all.masters.compactMap { $0.report?.hasLeader == true ? $0.report?.vitals : nil }
+        let serving: [MasterVitals] = all.masters.compactMap(\.report).filter(\.hasLeader).map(\.vitals)
         guard let newest = serving.max(by: { $0.revision < $1.revision }) else { return all }
         var evidence: HealthEvidence = all
         for (index, master) in all.masters.enumerated() where master.report?.hasLeader == false {
@@ -44,15 +45,11 @@ extension HealthRules {
     }
 
     /// Whether the store of this member talks to a master that answers.
-    func isHeard(_ name: String) -> Bool {
-        answers.compactMap { $0.report.link(to: name) }.contains { outcome in
-            if case .failed(let text) = outcome { text.hasSuffix(MasterTrial.lossEnding) } else { outcome == .passed }
-        }
-    }
+    func isHeard(_ name: String) -> Bool { answers.contains { $0.report.heard.contains(name) } }
 
     /// The masters that did not reach this one's API port in their last round.
     func missing(_ name: String) -> [String] {
-        answers.filter { $0.report.vitals?.unreached.contains(name) == true }.map(\.master.name)
+        answers.filter { $0.report.vitals.unreached.contains(name) }.map(\.master.name)
     }
 
     /// The master runs, because its store talks to the others.
@@ -66,7 +63,7 @@ extension HealthRules {
         }
         // The workers' word confirms it, so it need not last as long.
         let isConfirmed: Bool =
-            evidence.nodes?.troubled.contains { $0.readiness == .ready && $0.misses(master) } == true
+            evidence.nodes?.troubled.contains { $0.readiness == .ready && !$0.misses(master).isEmpty } == true
         return Symptom(
             .masterAPISlow, master.name, "the API of \(master.host) does not answer in time",
             remedy: "mend the other findings, or give its machine less to do\(Remedies.fullPackets); its log: "
@@ -102,27 +99,30 @@ extension HealthRules {
 
     /// The masters that answer, and from which `report` gets no messages.
     private func unconnected(_ report: MasterReport) -> [String] {
-        answers.map(\.master.name).filter { if case .failed = report.link(to: $0) { true } else { false } }
+        answers.map(\.master.name).filter { report.link(to: $0)?.text != nil }
     }
 
     private func unreadiness(of master: MasterEvidence, _ report: MasterReport) -> Symptom? {
-        guard let vitals = report.vitals, let reason = vitals.unready else { return nil }
+        let vitals: MasterVitals = report.vitals
+        guard let reason = vitals.unready else { return nil }
         // These have findings of their own, with a better remedy.
         if vitals.isDiskLow || vitals.refusesGrowth || vitals.isUndecided || !vitals.damaged.isEmpty { return nil }
-        if report.isLearner || !report.stalledLoops.isEmpty || vitals.lostFiles != nil { return nil }
+        if report.isLearner || report.loops.contains(where: { $0.state == .stalled }) || vitals.lostFiles != nil {
+            return nil
+        }
         let others: String = unconnected(report).joined(separator: ", ")
         if !others.isEmpty {
             return Symptom(
                 .masterNotReady, master.name, "it is not ready, and has no connection to \(others)",
                 remedy: remedies.open(Self.peerPort, of: master.name, to: others))
         }
-        let hangs: Bool = reason.contains("disk hangs")
         // Without a majority no master is ready.
-        guard hasLeader || hangs else { return nil }
+        guard hasLeader || vitals.isDiskHung else { return nil }
         // The cause is usually a link or another master, so a restart would only take this master's vote away.
         let look: String = "mend the other findings; its log: " + remedies.log(.master, name: master.name)
         return Symptom(
-            .masterNotReady, master.name, "it is not ready: \(reason)", remedy: hangs ? Remedies.mendDisk : look)
+            .masterNotReady, master.name, "it is not ready: \(reason)",
+            remedy: vitals.isDiskHung ? Remedies.mendDisk : look)
     }
 
     private func certificate(of master: MasterEvidence, _ report: MasterReport) -> Symptom? {
@@ -143,13 +143,7 @@ extension HealthRules {
                     .masterLearner, master.name, "it is a learner and does not vote yet",
                     remedy: "wait; it votes once it has caught up"))
         }
-        if report.vitals == nil {
-            found.append(
-                Symptom(
-                    .masterOutdated, master.name, "its build does not report on its disk, memory and links",
-                    remedy: "tern upgrade plan, and the steps that it prints"))
-        }
-        if report.vitals?.isInSafeMode == true {
+        if report.vitals.isInSafeMode {
             found.append(
                 Symptom(.masterSafeMode, master.name, "it runs in safe mode", remedy: "start it without --safe-mode"))
         }
@@ -157,7 +151,7 @@ extension HealthRules {
     }
 
     private func machine(of master: MasterEvidence, _ report: MasterReport) -> [Symptom] {
-        guard let vitals = report.vitals else { return [] }
+        let vitals: MasterVitals = report.vitals
         var found: [Symptom] = []
         if vitals.isDiskLow {
             let text: String = "its disk is nearly full: \(vitals.diskFreeBytes / Self.mebibyte) MiB are free"
@@ -194,29 +188,30 @@ extension HealthRules {
     }
 
     private func standby(_ master: MasterEvidence, _ trial: MasterTrial) -> Symptom? {
+        let failure: String = trial.outcome.failures.text
         switch (trial.kind, trial.outcome) {
-        case (_, .passed), (.link, .failed), (.kubelet, _): return nil
+        case (_, .passed), (.link, .failing), (.kubelet, _): return nil
         case (_, .unknown):
             if trial.kind == .link, isSilent(trial.target) { return nil }
             let what: String = trial.target.isEmpty ? trial.kind.rawValue : "\(trial.kind.rawValue) \(trial.target)"
             return Symptom(
                 .masterTrialUnknown, master.name, "it has no recent result of its trial '\(what)'",
                 remedy: remedies.restart(.master, name: master.name, address: master.host))
-        case (.sharedAddress, .failed(let failure)):
+        case (.sharedAddress, .failing):
             return Symptom(
                 .cannotTakeAddress, master.name, "it could not take the API address \(trial.target): \(failure)",
                 remedy: "on \(master.host): mend that, then systemctl restart tern-address; "
                     + "its log: journalctl -u tern-address")
-        case (.wayBack, .failed(let failure)):
+        case (.wayBack, .failing):
             return Symptom(
                 .cannotRevert, master.name, "the way back to kubeadm has closed, or will soon: \(failure)",
                 remedy: "on \(master.host): mend that until 'tern adopt check' passes, or accept this finding to stay")
-        case (.dailyBackup, .failed(let result)):
+        case (.dailyBackup, .failing):
             return Symptom(
-                .dailyBackupFailed, master.name, "its last daily backup has failed, with the result \(result)",
+                .dailyBackupFailed, master.name, "its last daily backup has failed, with the result \(failure)",
                 remedy:
                     "on \(master.host): mend what 'journalctl -u tern-backup' shows, then systemctl start tern-backup")
-        case (.backup, .failed(let failure)):
+        case (.backup, .failing):
             return Symptom(
                 .cannotBackUp, master.name, "it could not make the offsite backup: \(failure)",
                 remedy: "mend that, then " + remedies.restart(.master, name: master.name, address: master.host))
@@ -229,24 +224,24 @@ extension HealthRules {
     var links: [Symptom] {
         answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
             report.trials.compactMap { (trial: MasterTrial) -> Symptom? in
-                guard trial.kind == .link, case .failed(let failure) = trial.outcome else { return nil }
+                guard trial.kind == .link, let failure = trial.outcome.text else { return nil }
                 if isSilent(trial.target), !isHeard(trial.target) { return nil }
                 return Symptom(
                     .linkDown, [master.name, trial.target].sorted().joined(separator: ","),
                     "on \(master.name), \(failure)",
                     remedy: remedies.open(Self.peerPort, of: master.name, to: trial.target) + Remedies.fullPackets,
-                    patience: failure.hasSuffix(MasterTrial.lossEnding) ? .zero : nil)
+                    patience: trial.isLossy ? .zero : nil)
             }
         }
     }
 
     var store: [Symptom] {
-        let all: [MasterVitals] = answers.compactMap { $0.report.vitals }
+        let all: [MasterVitals] = answers.map(\.report.vitals)
         let size: Int64 = answers.map(\.report.stateBytes).max() ?? 0
         let quota: Int64 = all.map(\.quotaBytes).filter { $0 > 0 }.min() ?? 0
         let isLarge: Bool = quota > 0 && Double(size) > 0.9 * Double(quota)
         let fullness: String = "the store is nearly full: \(size / Self.mebibyte) of \(quota / Self.mebibyte) MiB"
-        let lowDisks: [String] = answers.filter { $0.report.vitals?.isDiskLow == true }.map(\.master.name)
+        let lowDisks: [String] = answers.filter { $0.report.vitals.isDiskLow }.map(\.master.name)
         let heaviest: MasterOutcomes.HeavyWriter? = all.compactMap(\.outcomes.heavyWriter).max { $0.bytes < $1.bytes }
         let writer: String = heaviest.map { "; \($0.account) writes most, above all to \($0.object)" } ?? ""
         var found: [Symptom] = []
@@ -290,7 +285,7 @@ extension HealthRules {
 
     var loops: [Symptom] {
         answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
-            report.stalledLoops.map {
+            report.loops.filter { $0.state == .stalled }.map {
                 Symptom(
                     .loopStuck, "\($0.loop)@\(master.name)",
                     "it stands still on \($0.object): \($0.reason), on \(master.name)",
@@ -301,7 +296,7 @@ extension HealthRules {
     }
 
     var voters: [Symptom] {
-        let count: Int = evidence.masters.count(where: \.isVoter) + evidence.witnessCount
+        let count: Int = evidence.quorum.voters.count
         guard !answers.isEmpty, count == 1 || count == 2 else { return [] }
         let text: String =
             count == 1
@@ -311,9 +306,7 @@ extension HealthRules {
 
     /// Another build explains other flags, so it is the only difference then.
     var differences: [Symptom] {
-        let setups: [(name: String, setup: [String: String])] = answers.compactMap { master, report in
-            report.vitals.map { (master.name, $0.setup) }
-        }
+        let setups: [(name: String, setup: [String: String])] = answers.map { ($0.name, $1.vitals.setup) }
         let differing = Set(setups.flatMap(\.setup.keys)).filter { part in Set(setups.map { $0.setup[part] }).count > 1
         }
         let parts: [String] = differing.contains("build") ? ["build"] : differing.sorted()
@@ -335,9 +328,11 @@ extension HealthRules {
     /// A master whose disk hangs may go on leading or following, but it stores no write.
     private var hungMajority: [Symptom] {
         let voters: [MasterEvidence] = evidence.masters.filter(\.isVoter)
-        let hung: [String] = voters.filter { $0.report?.vitals?.syncSeconds ?? 0 >= Self.hungSyncSeconds }.map(\.name)
+        let hung: [String] = voters.filter { $0.report?.vitals.syncSeconds ?? 0 >= Self.hungSyncSeconds }.map(\.name)
         let down: Int = voters.count { $0.report == nil && !isHeard($0.name) }
-        guard !hung.isEmpty, 2 * (hung.count + down) >= voters.count + evidence.witnessCount else { return [] }
+        guard !hung.isEmpty, !evidence.quorum.isMet(by: evidence.quorum.voters.count - hung.count - down) else {
+            return []
+        }
         let text: String = "no majority can store a write, because the disk hangs on \(hung.joined(separator: ", "))"
         return [Symptom(.noMajority, Self.cluster, text, remedy: Remedies.mendDisk)]
     }

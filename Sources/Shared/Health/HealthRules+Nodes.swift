@@ -35,7 +35,7 @@ extension HealthRules {
     private var unreachedKubelets: [Symptom] {
         answers.filter { $0.report.hasLeader }.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
             report.trials.compactMap { (trial: MasterTrial) -> Symptom? in
-                guard trial.kind == .kubelet, case .failed(let failure) = trial.outcome else { return nil }
+                guard trial.kind == .kubelet, let failure = trial.outcome.text else { return nil }
                 return Symptom(
                     .kubeletUnreachable, trial.target, "logs and exec fail through \(master.name): \(failure)",
                     remedy: remedies.open("port 10250", of: trial.target, to: "the masters"))
@@ -44,12 +44,16 @@ extension HealthRules {
     }
 
     /// Every node misses a master that is down or shut out, and for some seconds one that has returned or was removed.
-    private func missesRunningMaster(_ node: NodeEvidence, _ failure: String) -> Bool {
-        !failure.contains(NodeTrial.missedMaster)
-            || evidence.masters.contains { master in
-                let isAway: Bool = master.report == nil || evidence.latelySilent.contains(master.name)
-                return !isAway && missing(master.name).count < max(1, answers.count - 1) && node.misses(master)
-            }
+    /// A failure without a culprit may concern any master.
+    private func missesRunningMaster(_ node: NodeEvidence) -> Bool {
+        func isRunning(_ master: MasterEvidence) -> Bool {
+            master.report != nil && !evidence.latelySilent.contains(master.name)
+                && missing(master.name).count < max(1, answers.count - 1)
+        }
+        if node.failures(of: .masters).contains(where: { $0.peer == nil }) {
+            return evidence.masters.allSatisfy(isRunning)
+        }
+        return evidence.masters.contains { isRunning($0) && !node.misses($0).isEmpty }
     }
 
     private func restart(_ node: NodeEvidence) -> String {
@@ -81,8 +85,7 @@ extension HealthRules {
 
     private func faults(of node: NodeEvidence) -> [Symptom] {
         var found: [Symptom] = NodeTrial.allCases.compactMap { (trial: NodeTrial) -> Symptom? in
-            guard case .failed(let failure) = node.trials[trial] else { return nil }
-            return symptom(of: trial, node, failure)
+            node.trials[trial]?.text.flatMap { symptom(of: trial, node, $0) }
         }
         found += node.overSizeClaims.map { $0.symptom(on: node.name) }
         if !node.pressures.isEmpty {
@@ -106,7 +109,7 @@ extension HealthRules {
         let name: String = node.name
         switch trial {
         case .masters:
-            guard missesRunningMaster(node, failure) else { return nil }
+            guard missesRunningMaster(node) else { return nil }
             return Symptom(
                 .nodeMissesMaster, name, failure,
                 remedy: remedies.open("port 6443", of: name, to: "the masters") + Remedies.fullPackets)
@@ -121,7 +124,8 @@ extension HealthRules {
                 remedy: "mend that on \(name), which then takes pods again; these pods wait there: "
                     + "kubectl get pods -A --field-selector spec.nodeName=\(name),status.phase=Pending")
         case .reserves:
-            return Symptom(.nodeReserveLow, name, failure, remedy: remedy(forLow: failure, .worker, on: name))
+            return Symptom(
+                .nodeReserveLow, name, failure, remedy: remedy(forLow: node.failures(of: trial), .worker, on: name))
         case .setup:
             return Symptom(
                 .nodeSetupDiffers, name, failure,

@@ -7,9 +7,7 @@ extension HealthRules {
 
     /// A cause that stops all writes explains their failure, and has a better remedy.
     func outcomes(beside causes: [Symptom]) -> [Symptom] {
-        let serving: [MasterOutcomes] = answers.compactMap { _, report in
-            report.vitals.flatMap { report.hasLeader && $0.unready == nil ? $0.outcomes : nil }
-        }
+        let serving: [MasterOutcomes] = answers.filter(\.report.isReady).map(\.report.vitals.outcomes)
         let isExplained: Bool = causes.contains(where: \.name.stopsWrites)
         let unready: Set<String> = Set((evidence.nodes?.troubled ?? []).filter { $0.readiness != .ready }.map(\.name))
         return (isExplained ? [] : failingWrites) + reserves + muteNodes(serving, besides: unready)
@@ -20,7 +18,7 @@ extension HealthRules {
     /// they have fallen silent too, it does not know.
     var outvoted: [Symptom] {
         guard !hasLeader else { return [] }
-        if !isOneLook, answers.count == 1, answers[0].report.vitals?.outcomes.hearsNoWorker == true {
+        if !isOneLook, answers.count == 1, answers[0].report.vitals.outcomes.hearsNoWorker {
             let (master, others) = (answers[0].master.name, evidence.masters.filter { $0.report == nil }.map(\.name))
             let text: String =
                 "\(master) hears neither \(others.joined(separator: ", ")) nor a worker: it is cut off, or they are down"
@@ -30,7 +28,7 @@ extension HealthRules {
                 return [Symptom(.evidenceOld, Self.cluster, text, remedy: remedy, patience: .seconds(2))]
             }
         }
-        guard answers.contains(where: { $0.report.vitals?.outcomes.othersServe == true }) else { return [] }
+        guard answers.contains(where: { $0.report.vitals.outcomes.othersServe }) else { return [] }
         return answers.map { master, _ in
             Symptom(
                 .masterNotReady, master.name, "it reaches no leader, although workers report that other masters serve",
@@ -40,7 +38,7 @@ extension HealthRules {
 
     private var failingWrites: [Symptom] {
         let all: [(master: String, writes: MasterOutcomes.FailedWrites)] = answers.flatMap { master, report in
-            (report.vitals?.outcomes.failedWrites ?? []).map { (master.name, $0) }
+            report.vitals.outcomes.failedWrites.map { (master.name, $0) }
         }
         return Dictionary(grouping: all, by: \.writes.kind).sorted { $0.key < $1.key }.compactMap { kind, own in
             guard let last = own.min(by: { $0.writes.lastAge < $1.writes.lastAge }),
@@ -111,18 +109,17 @@ extension HealthRules {
 
     private var reserves: [Symptom] {
         answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
-            let low: [(FindingName, String, String?)] = [
-                (.masterReserveLow, master.name, report.vitals?.outcomes.lowReserves),
-                (.clusterReserveLow, Self.cluster, report.vitals?.outcomes.lowRanges)
-            ]
-            return low.compactMap { name, subject, text in
-                text.map { Symptom(name, subject, $0, remedy: remedy(forLow: $0, .master, on: master.name)) }
+            [
+                (FindingName.masterReserveLow, master.name, report.vitals.outcomes.lowReserves),
+                (.clusterReserveLow, Self.cluster, report.vitals.outcomes.lowRanges)
+            ].filter { !$2.isEmpty }.map {
+                Symptom($0, $1, $2.text, remedy: remedy(forLow: $2, .master, on: master.name))
             }
         }
     }
 
-    func remedy(forLow text: String, _ program: Remedies.Program, on machine: String) -> String {
-        let all: Set<String> = Set(Reserve.named(in: text).map { $0.remedy(for: program, on: machine) })
+    func remedy(forLow failures: [TrialFailure], _ program: Remedies.Program, on machine: String) -> String {
+        let all: Set<String> = Set(failures.compactMap { $0.reserve?.remedy(for: program, on: machine) })
         return all.isEmpty ? "see \(remedies.log(program, name: machine))" : all.sorted().joined(separator: "; ")
     }
 }

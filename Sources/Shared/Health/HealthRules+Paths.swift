@@ -7,7 +7,7 @@ extension HealthRules {
     private struct Miss {
         var observer: String
         var target: String
-        var text: String
+        var failure: TrialFailure
     }
 
     /// The graver of two trials with the same finding comes first, because only the first is shown.
@@ -16,7 +16,7 @@ extension HealthRules {
         return [NodeTrial.podNetwork, .loss, .nodePorts, .service, .dns, .upstreamDNS].flatMap { trial in
             // A node that is not ready has a finding of its own, and its last results are old.
             let misses: [Miss] = nodes.flatMap { Self.misses(of: trial, $0) }.filter { miss in
-                if haveMastersJustReturned, miss.text.hasPrefix(NodeTrial.missedAPI) { return false }
+                if haveMastersJustReturned, miss.failure.path == .api { return false }
                 return [miss.observer, miss.target].allSatisfy { byName[$0]?.readiness ?? .ready == .ready }
             }
             return symptoms(of: trial, misses, byName)
@@ -32,10 +32,7 @@ extension HealthRules {
     }
 
     private static func misses(of trial: NodeTrial, _ node: NodeEvidence) -> [Miss] {
-        guard case .failed(let failure) = node.trials[trial] else { return [] }
-        return failure.split(separator: TrialOutcome.separator).map {
-            Miss(observer: node.name, target: NodeTrial.node(namedIn: $0) ?? node.name, text: String($0))
-        }
+        node.failures(of: trial).map { Miss(observer: node.name, target: $0.peer ?? node.name, failure: $0) }
     }
 
     /// Of the two ends of a path, the one that has trouble with more nodes is to blame, and else a drained one.
@@ -53,14 +50,14 @@ extension HealthRules {
             trial == .nodePorts || guilt($0.target) > guilt($0.observer) ? $0.target : $0.observer
         }
         return byCulprit.sorted { $0.key < $1.key }.map { (name: String, misses: [Miss]) -> Symptom in
-            let texts: [String] = misses.map { $0.observer == name ? $0.text : "from \($0.observer), \($0.text)" }
+            let texts: [String] = misses.map { ($0.observer == name ? "" : "from \($0.observer), ") + $0.failure.text }
             let (finding, remedy): (FindingName, String) = advice(for: trial, at: name)
             var symptom = Symptom(
-                finding, name, texts.joined(separator: TrialOutcome.separator),
+                finding, name, texts.joined(separator: "; "),
                 // The kernel drops the packets of new connections while its table is full.
-                remedy: nodes[name]?.lowReserves.contains(.connections) == true
+                remedy: nodes[name]?.failures(of: .reserves).contains { $0.reserve == .connections } == true
                     ? Reserve.connections.remedy(for: .worker, on: name) : remedy)
-            let usual: [Miss] = misses.filter { !$0.text.hasPrefix(NodeTrial.missedLargeAnswers) }
+            let usual: [Miss] = misses.filter { $0.failure.path != .largeDNS }
             let harmsPods: Bool = trial != .loss && usual.contains { !isVacant($0.observer) && !isVacant($0.target) }
             if !harmsPods { symptom.level = .atRisk }
             return symptom

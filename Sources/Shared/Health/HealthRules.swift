@@ -108,7 +108,7 @@ package struct HealthRules {
     /// The state of backups is replicated, so it is best read from a master that is current. During an election none
     /// is, which must not end a finding.
     private var backup: [Symptom] {
-        let current = answers.first { $0.report.hasLeader && $0.report.vitals?.unready == nil }
+        let current = answers.first(where: \.report.isReady)
         guard let (master, report) = current ?? answers.first else { return [] }
         func offsite(_ words: String) -> String { remedies.offsite(words, on: master) }
         switch report.backup {
@@ -131,7 +131,7 @@ package struct HealthRules {
     }
 
     private var authority: [Symptom] {
-        let ends: [Double?] = [evidence.authorityEnd] + answers.map { $0.report.vitals?.authorityEnd }
+        let ends: [Double?] = [evidence.authorityEnd] + answers.map { $0.report.vitals.authorityEnd }
         return ends.compactMap { $0 }.min().flatMap { Self.authority(end: $0, now: now) }.map { [$0] } ?? []
     }
 

@@ -151,8 +151,8 @@ extension Verdict {
         }
         var known: Set<[String]> = []
         self.init(findings: (seen + unseen).filter { known.insert(Self.fault($0.name, $0.subject)).inserted })
-        let current: MasterReport? = evidence.masters.compactMap(\.report).first { $0.hasLeader && $0.vitals != nil }
-        let accepted: AcceptedFindings? = (current ?? evidence.masters.compactMap(\.report).first)?.vitals?.accepted
+        let current: MasterReport? = evidence.masters.compactMap(\.report).first(where: \.hasLeader)
+        let accepted: AcceptedFindings? = (current ?? evidence.masters.compactMap(\.report).first)?.vitals.accepted
         self = accepting(accepted ?? AcceptedFindings())
     }
 }

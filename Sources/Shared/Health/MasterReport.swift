@@ -1,54 +1,127 @@
-// A master's answer to `/tern/status`, as far as the verdict needs it. Masters of earlier builds leave parts out.
+// A master's answer to `/tern/status`: all that other masters and commands learn about it, in one request.
 import API
 
+/// A member of the store, as a master lists it.
+package struct StoreMember: Hashable, Sendable {
+    package let id: UInt64
+    /// Empty for a member that was added but has not started yet.
+    package let name: String
+    /// With `port`, the member's Raft address.
+    package let host: String
+    package let port: Int
+    package let isVoter: Bool
+    package let isLeader: Bool
+    /// A witness only votes, and has no API.
+    package let isWitness: Bool
+
+    init(_ tree: JSON) {
+        let address = (tree["address"]?.string ?? "").wholeMatch(of: #/\[?(.*?)\]?:(\d+)/#)
+        id = UInt64(tree["id"]?.string ?? "", radix: 16) ?? 0
+        name = tree["name"]?.string ?? ""
+        (host, port) = address.map { (String($0.1), Int($0.2) ?? 0) } ?? ("", 0)
+        isVoter = tree["role"] != "learner"
+        isLeader = tree["isLeader"] == true
+        isWitness = tree["isWitness"] == true
+    }
+}
+
 package struct MasterReport: Sendable {
+    package static let path: String = "/tern/status"
+    /// With this parameter, the answer also has the master's verdict.
+    package static let verdictParameter: String = "verdict"
+
+    /// A control loop that makes no progress on one object.
+    package struct LoopTrouble: Hashable, Sendable {
+        package let loop: String
+        package let object: String
+        package let state: LoopMonitor.Trouble.Kind?
+        package let reason: String
+    }
+
     package enum Backup: Hashable, Sendable {
         case notSetUp
-        case current
-        case failed(String)
         /// With the time of the last one, in seconds since 1970.
+        case current(since: Double)
+        case failed(String)
         case missing(since: Double)
         case paused
     }
 
-    /// The member of `/tern/status` that holds `cacheWaits`.
-    package static let waitsField: String = "cacheWaits"
-
-    package var hasLeader: Bool
-    package var isLearner: Bool
-    package var stateBytes: Int64
+    /// The answer itself, which `tern status -o json` and the dashboard pass on.
+    package let tree: JSON
+    package let name: String
+    package let role: String
+    package var leader: String?
+    package let term: Int64
+    package let isBehind: Bool
+    package let members: [StoreMember]
+    package let stateBytes: Int64
     /// In seconds since 1970.
-    package var startedAt: Double?
-    package var stalledLoops: [(loop: String, object: String, reason: String)]
+    package let startedAt: Double?
+    package let loops: [LoopTrouble]
     /// The loops that wait for the master's cache of a resource.
-    package var cacheWaits: [(resource: String, loops: [String])]
-    package var backup: Backup
-    package var sharedAddress: (address: String, isHeld: Bool)?
-    package var trials: [MasterTrial]
-    /// Nil for a master of an earlier build.
-    package var vitals: MasterVitals?
+    package let cacheWaits: [(resource: String, loops: [String])]
+    package let backup: Backup
+    package let sharedAddress: (address: String, isHeld: Bool)?
+    package let trials: [MasterTrial]
+    package var vitals: MasterVitals
+    /// The checks of `/readyz` that fail, each with its reason.
+    package let failedChecks: [String: String]
 
-    package init(status: JSON) {
-        hasLeader = status["leader"]?.string != nil
-        isLearner = status["role"]?.string == "learner"
+    /// nil for another answer, such as that of a master which has not joined its cluster.
+    package init?(status: JSON) {
+        guard let role = status["role"]?.string else { return nil }
+        (tree, self.role) = (status, role)
+        name = status["name"]?.string ?? ""
+        leader = status["leader"]?.string
+        term = status["term"]?.int ?? 0
+        isBehind = status["isBehind"] == true
+        members = (status["members"]?.elements ?? []).map(StoreMember.init)
         stateBytes = status["stateBytes"]?.int ?? 0
         startedAt = status["startedAt"]?.string.flatMap(Timestamp.parse)
-        stalledLoops = (status["loops"]?.elements ?? []).filter { $0["state"]?.string == "stalled" }.map {
-            ($0["loop"]?.string ?? "", $0["object"]?.string ?? "", $0["reason"]?.string ?? "")
+        loops = (status["loops"]?.elements ?? []).map {
+            LoopTrouble(
+                loop: $0["loop"]?.string ?? "", object: $0["object"]?.string ?? "",
+                state: $0["state"]?.string.flatMap(LoopMonitor.Trouble.Kind.init), reason: $0["reason"]?.string ?? "")
         }
-        cacheWaits = (status[Self.waitsField]?.object ?? [:]).map { ($0.key, $0.value.elements.compactMap(\.string)) }
+        cacheWaits = (status["cacheWaits"]?.object ?? [:]).map { ($0.key, $0.value.elements.compactMap(\.string)) }
         backup = Self.backup(status["offsite"])
         sharedAddress = status["apiAddress", "address"]?.string.map {
             ($0, status["apiAddress", "isHeld"]?.bool == true)
         }
         trials = (status["trials"]?.elements ?? []).compactMap { MasterTrial($0) }
-        vitals = status[MasterVitals.field].map { MasterVitals($0) }
+        vitals = MasterVitals(status["vitals"] ?? [:])
+        failedChecks = status["failedChecks"]?.stringMap ?? [:]
+    }
+
+    package var hasLeader: Bool { leader != nil }
+    package var isLearner: Bool { role == "learner" }
+    /// Whether the master serves.
+    package var isReady: Bool { hasLeader && !isBehind && vitals.unready == nil }
+    package var version: String? { tree["build", "git_version"]?.string }
+    package var build: ProgramBuild? { tree["build"].flatMap { ProgramBuild(metricLabels: $0.stringMap) } }
+    package var apiPort: Int? { tree["apiPort"]?.int.map { Int($0) } }
+    /// The format of new log entries.
+    package var entryFormat: Int { Int(tree["entryVersion"]?.int ?? 0) }
+    package var verdict: Verdict? { tree["health"].flatMap { Verdict($0) } }
+    package var hasFilledCaches: Bool { tree["hasFilledCaches"] == true }
+    /// The part of the master's journal that the history lacks, with its exact start and its version.
+    package var journal: JSON { tree["journal"] ?? [:] }
+    /// How often each webhook that has lately refused a request has done so in a row.
+    package var webhookRefusals: [(name: String, count: Int64)] {
+        (tree["webhookRefusals"]?.object ?? [:]).map { ($0.key, $0.value.int ?? 0) }
+    }
+    package var unavailableAPIServices: [String] { tree["unavailableAPIServices"]?.elements.compactMap(\.string) ?? [] }
+
+    /// The members whose store talks to this one.
+    package var heard: Set<String> {
+        Set(trials.filter { $0.kind == .link && ($0.outcome == .passed || $0.isLossy) }.map(\.target))
     }
 
     private static func backup(_ standing: JSON?) -> Backup {
         guard let standing, let state = standing["state"]?.string else { return .notSetUp }
         return switch state {
-        case "current": .current
+        case "current": .current(since: standing["result", "succeededAt"]?.double ?? 0)
         case "missing": .missing(since: standing["result", "succeededAt"]?.double ?? 0)
         case "paused": .paused
         default: .failed(standing["result", "failure"]?.string ?? state)
@@ -63,11 +136,10 @@ package struct MasterReport: Sendable {
 
 /// The figures that a master reports for the verdict alone.
 package struct MasterVitals: Hashable, Sendable {
-    /// The member of `/tern/status` that holds them.
-    package static let field: String = "vitals"
-
     /// Why the master cannot serve; nil if it can.
     package var unready: String?
+    /// The reason is its disk, which hangs or is far slower than the others'.
+    package var isDiskHung: Bool = false
     package var isInSafeMode: Bool = false
     /// The shortest of the last syncs of the log, or the age of a hung one.
     package var syncSeconds: Double = 0
@@ -94,7 +166,6 @@ package struct MasterVitals: Hashable, Sendable {
     package var authorityEnd: Double?
     /// The masters whose API port this one did not reach in its last round.
     package var unreached: [String] = []
-    package var witnessCount: Int = 0
     package var accepted: AcceptedFindings = AcceptedFindings()
     /// The build, the keys and the flags that all masters should share, each as a short hash.
     package var setup: [String: String] = [:]
@@ -104,6 +175,7 @@ package struct MasterVitals: Hashable, Sendable {
 
     package init(_ tree: JSON) {
         unready = tree["unready"]?.string
+        isDiskHung = tree["isDiskHung"] == true
         isInSafeMode = tree["isInSafeMode"]?.bool ?? false
         syncSeconds = tree["syncSeconds"]?.double ?? 0
         isDiskLow = tree["isDiskLow"]?.bool ?? false
@@ -119,7 +191,6 @@ package struct MasterVitals: Hashable, Sendable {
         memoryRoomBytes = tree["memoryRoomBytes"]?.int
         authorityEnd = tree["authorityEnd"]?.double
         unreached = tree["unreached"]?.elements.compactMap(\.string) ?? []
-        witnessCount = Int(UInt8(clamping: tree["witnessCount"]?.int ?? 0))
         accepted = AcceptedFindings(entries: tree["accepted"])
         setup = tree["setup"]?.stringMap ?? [:]
         outcomes = MasterOutcomes(tree)
@@ -129,11 +200,12 @@ package struct MasterVitals: Hashable, Sendable {
         var tree: JSON = [
             "isInSafeMode": .bool(isInSafeMode), "syncSeconds": .double(syncSeconds), "isDiskLow": .bool(isDiskLow),
             "diskFreeBytes": .int(diskFreeBytes), "quotaBytes": .int(quotaBytes), "refusesGrowth": .bool(refusesGrowth),
-            "isUndecided": .bool(isUndecided), "witnessCount": .int(Int64(witnessCount)), "accepted": accepted.entries
+            "isUndecided": .bool(isUndecided), "accepted": accepted.entries
         ]
         tree["damaged"] = .array(damaged.map { JSON.string($0) })
         tree["unreached"] = .array(unreached.map { JSON.string($0) })
         if !setup.isEmpty { tree["setup"] = JSON(setup) }
+        if isDiskHung { tree["isDiskHung"] = true }
         if isHistoryShort { tree["isHistoryShort"] = true }
         if let lostFiles { tree["lostFiles"] = .string(lostFiles) }
         if let restoredFiles { tree["restoredFiles"] = .string(restoredFiles) }

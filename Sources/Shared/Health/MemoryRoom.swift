@@ -1,5 +1,6 @@
 // How much more memory a process could get before the kernel kills it: the least of what its machine has available and
 // of what each cgroup above it leaves. Cached files count as room, because the kernel drops them first. No I/O.
+import System
 
 package enum MemoryRoom {
     /// The names in one version of the cgroup file system.
@@ -66,5 +67,19 @@ package enum MemoryRoom {
             rest = rest[end...].dropFirst()
         }
         return nil
+    }
+}
+
+extension MemoryRoom {
+    private static let ownGroups: [String] = groups(kernelFile("/proc/self/cgroup") ?? "")
+
+    /// `bytes` for this process.
+    package static var ownBytes: Int64? { bytes(groups: ownGroups, read: kernelFile) }
+    /// `capacity` for this process.
+    package static var ownCapacity: Int64? { capacity(groups: ownGroups, read: kernelFile) }
+
+    /// A kernel has the files of only one kind of cgroups, so a missing one is no fault.
+    private static func kernelFile(_ path: String) -> String? {
+        do { return try Files.text(path) } catch { return nil }
     }
 }

@@ -76,9 +76,9 @@ package struct MasterOutcomes: Hashable, Sendable {
     package var othersServe: Bool = false
     /// This master has no leader, and the workers' probes have stopped since it lost it.
     package var hearsNoWorker: Bool = false
-    /// The texts of the low reserves of this master, and of the cluster.
-    package var lowReserves: String?
-    package var lowRanges: String?
+    /// The low reserves of this master, and of the cluster.
+    package var lowReserves: [TrialFailure] = []
+    package var lowRanges: [TrialFailure] = []
     /// See `ReserveLedger.readings`.
     package var reserves: [JSON] = []
     /// Pods have waited for some seconds, so a finding may follow.
@@ -101,7 +101,8 @@ package struct MasterOutcomes: Hashable, Sendable {
         muteNodes = vitals["muteNodes"]?.elements.compactMap(\.string) ?? []
         lostVolumes = (vitals["lostVolumes"]?.elements ?? []).map { VolumeLoss(tree: $0) }
         hearsNoWorker = vitals["hearsNoWorker"] == true
-        (lowReserves, lowRanges) = (vitals["lowReserves"]?.string, vitals["lowRanges"]?.string)
+        lowReserves = (vitals["lowReserves"]?.elements ?? []).map(TrialFailure.init)
+        lowRanges = (vitals["lowRanges"]?.elements ?? []).map(TrialFailure.init)
     }
 
     /// Whether the next rounds may bring a finding, so that they should come sooner on every master.
@@ -122,7 +123,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         if othersServe { vitals["othersServe"] = true }
         if hearsNoWorker { vitals["hearsNoWorker"] = true }
         if arePodsLate { vitals["arePodsLate"] = true }
-        if let lowReserves { vitals["lowReserves"] = .string(lowReserves) }
-        if let lowRanges { vitals["lowRanges"] = .string(lowRanges) }
+        if !lowReserves.isEmpty { vitals["lowReserves"] = .array(lowReserves.map(\.tree)) }
+        if !lowRanges.isEmpty { vitals["lowRanges"] = .array(lowRanges.map(\.tree)) }
     }
 }

@@ -2,34 +2,25 @@
 // so until a fifth is left. Its text names only the total, so the text does not change with the use. No I/O.
 import API
 
-/// Something that can be used up, and that no pressure of a node and no quota covers. The text of a low reserve
-/// contains the raw value.
+/// Something that can be used up, and that no pressure of a node and no quota covers.
 package enum Reserve: String, CaseIterable, Sendable {
-    case certificate = "the lifetime of its client certificate"
-    case servingCertificate = "the lifetime of its serving certificate"
-    case connections = "its conntrack table"
-    case descriptors = "its limit of open files"
-    case processes = "its limit of processes and threads"
-    case inodes = "the inode table of its store's disk"
-    case nodePorts = "the range of node ports"
-    case serviceAddresses = "the range of Services' addresses"
-    case balancerAddresses = "the pool of load balancers' addresses"
+    case certificate, servingCertificate, connections, descriptors, processes, inodes
+    case nodePorts, serviceAddresses, balancerAddresses
 
-    /// The name on the dashboard.
-    var label: String {
+    /// The name on the dashboard, and that in a sentence about a machine.
+    package var names: (label: String, phrase: String) {
         switch self {
-        case .certificate, .servingCertificate: "certificate"
-        case .connections: "conntrack"
-        case .descriptors: "open files"
-        case .processes: "threads"
-        case .inodes: "inodes"
-        case .nodePorts: "node ports"
-        case .serviceAddresses: "Service IPs"
-        case .balancerAddresses: "balancer IPs"
+        case .certificate: ("certificate", "the lifetime of its client certificate")
+        case .servingCertificate: ("certificate", "the lifetime of its serving certificate")
+        case .connections: ("conntrack", "its conntrack table")
+        case .descriptors: ("open files", "its limit of open files")
+        case .processes: ("threads", "its limit of processes and threads")
+        case .inodes: ("inodes", "the inode table of its store's disk")
+        case .nodePorts: ("node ports", "the range of node ports")
+        case .serviceAddresses: ("Service IPs", "the range of Services' addresses")
+        case .balancerAddresses: ("balancer IPs", "the pool of load balancers' addresses")
         }
     }
-
-    static func named(in text: String) -> [Reserve] { allCases.filter { text.contains($0.rawValue) } }
 
     func remedy(for program: Remedies.Program, on machine: String) -> String {
         switch self {
@@ -71,22 +62,20 @@ package struct ReserveLedger: Sendable {
     package static let recoveredShare: Double = 0.2
     private static let lowShare: Double = 0.1
 
-    private var low: [Reserve: String] = [:]
+    private var low: [Reserve: TrialFailure] = [:]
     private var levels: [Reserve: Level] = [:]
 
     package init() {}
 
-    package var outcome: TrialOutcome { TrialOutcome(failures: Array(low.values)) }
-
-    /// The text of the low reserves; nil if there are none.
-    package var failure: String? { if case .failed(let text) = outcome { text } else { nil } }
+    package var outcome: TrialOutcome { TrialOutcome(Array(low.values)) }
 
     /// The last measurements, as the dashboard reads them.
     package var readings: [JSON] {
         Reserve.allCases.compactMap { (reserve: Reserve) -> JSON? in
             guard let level = levels[reserve] else { return .none }
             return [
-                "name": .string(reserve.label), "used": .int(Int64(level.used)), "limit": .int(Int64(level.limit)),
+                "name": .string(reserve.names.label), "used": .int(Int64(level.used)),
+                "limit": .int(Int64(level.limit)),
                 "isLow": .bool(isLow(reserve))
             ] as JSON
         }
@@ -97,6 +86,7 @@ package struct ReserveLedger: Sendable {
     package mutating func record(_ reserve: Reserve, _ level: Level) {
         let isLow: Bool = level.leftShare < (isLow(reserve) ? Self.recoveredShare : Self.lowShare)
         levels[reserve] = level
-        low[reserve] = isLow ? "\(reserve.rawValue) (\(level.total)) is nearly used up" : nil
+        low[reserve] = isLow ? TrialFailure("\(reserve.names.phrase) (\(level.total)) is nearly used up") : nil
+        low[reserve]?.reserve = reserve
     }
 }

@@ -1,21 +1,74 @@
-// Evidence that comes from trying. A worker publishes its trials as conditions of its Node, and a master lists its own
+// Evidence that comes from trying (decision 0127). A worker publishes its trials in its Node, and a master lists its own
 // in `/tern/status`. A trial that is absent does not apply, as on a stock kubelet; an old result is unknown.
 import API
 
+/// One target of a trial that has failed. The rules read its path, peer and grade, and only print its text.
+package struct TrialFailure: Hashable, Sendable {
+    /// The way that was tried, where a trial has several.
+    package enum Path: String, Sendable {
+        case pods, nodePorts, master, api, service, dns
+        /// The cluster's DNS over TCP, which only names with large answers need.
+        case largeDNS
+    }
+
+    package enum Grade: String, Sendable {
+        /// Packets are often lost, and requests still succeed.
+        case lossy
+        case failing
+    }
+
+    /// What was tried and what happened. It stays the same while the fault lasts.
+    package var text: String
+    package var path: Path?
+    /// The name of the node at the other end, or the host of the master; nil if the failure names no culprit.
+    package var peer: String?
+    package var grade: Grade
+    /// The resource that is nearly used up.
+    package var reserve: Reserve?
+
+    package init(_ text: String, path: Path? = nil, peer: String? = nil, grade: Grade = .failing) {
+        (self.text, self.path, self.peer, self.grade) = (text, path, peer, grade)
+    }
+
+    /// A path, grade or reserve that only a newer program knows is left out.
+    package init(_ tree: JSON) {
+        self.init(
+            tree["text"]?.string ?? "", path: tree["path"]?.string.flatMap(Path.init), peer: tree["peer"]?.string,
+            grade: tree["grade"]?.string.flatMap(Grade.init) ?? .failing)
+        reserve = tree["reserve"]?.string.flatMap(Reserve.init)
+    }
+
+    package var tree: JSON {
+        let fields: [String: String?] = [
+            "text": text, "path": path?.rawValue, "peer": peer, "grade": grade.rawValue, "reserve": reserve?.rawValue
+        ]
+        return JSON(fields.compactMapValues(\.self))
+    }
+}
+
+extension [TrialFailure] {
+    package var text: String { map(\.text).joined(separator: "; ") }
+}
+
 package enum TrialOutcome: Hashable, Sendable {
     case passed
-    /// The text names what was tried and what happened, and stays the same while the fault lasts.
-    case failed(String)
+    /// With at least one failure.
+    case failing([TrialFailure])
     /// There is no recent result.
     case unknown
 
-    /// Stands between the texts of a trial's targets.
-    package static let separator: String = "; "
-
     /// The outcome of a trial of which these targets have failed.
-    package init(failures: [String]) {
-        self = failures.isEmpty ? .passed : .failed(failures.sorted().joined(separator: Self.separator))
+    package init(_ failures: [TrialFailure]) {
+        self = failures.isEmpty ? .passed : .failing(failures.sorted { $0.text < $1.text })
     }
+
+    /// A failure that names no culprit.
+    package static func failed(_ text: String) -> TrialOutcome { .failing([TrialFailure(text)]) }
+
+    package var failures: [TrialFailure] { if case .failing(let failures) = self { failures } else { [] } }
+
+    /// The text of the failures; nil if there are none.
+    package var text: String? { failures.isEmpty ? nil : failures.text }
 }
 
 /// What a worker tries. The raw value is the type of a Node's condition that is `True` while the trial fails.
@@ -53,24 +106,31 @@ package enum NodeTrial: String, CaseIterable, Sendable {
     /// Whether the Node has the condition also while the trial does not fail. The others would enlarge every Node.
     package var isAlwaysListed: Bool { [.masters, .podNetwork, .service, .dns, .setup, .fencing].contains(self) }
 
-    /// In the failure of a path to another node, these words stand before the address.
-    package static func naming(_ node: String) -> String { " on \(node) (" }
+    /// The annotation of a Node that has the failures behind its conditions' messages, as JSON by the condition's type.
+    package static let annotation: String = "tern.local/trial-failures"
 
-    static func node(namedIn failure: Substring) -> String? {
-        let words: [Substring] = failure.prefix { $0 != "(" }.split(separator: " ")
-        return failure.contains("(") && words.dropLast().last == "on" ? words.last.map(String.init) : nil
+    /// The value of `annotation`; nil if it would tell no more than the messages do.
+    package static func annotation(of outcomes: [NodeTrial: TrialOutcome]) -> String? {
+        var tree: JSON = [:]
+        for trial in allCases {
+            let failures: [TrialFailure] = outcomes[trial]?.failures ?? []
+            guard !failures.isEmpty, failures != [TrialFailure(failures.text)] else { continue }
+            tree[trial.rawValue] = .array(failures.map(\.tree))
+        }
+        return tree == [:] ? nil : tree.text
     }
 
-    /// In a failure of `masters`, these words stand before each address.
-    package static let missedMaster: String = "the master at "
+    /// A worker of `41be169d` writes no annotation, and leaves that of a later one. So the annotation counts only if it
+    /// has the condition's texts. Otherwise the message is one failure without a culprit.
+    private func failures(in node: JSON, message: String) -> [TrialFailure] {
+        do {
+            let listed: JSON = try JSON.parse(node["metadata", "annotations", Self.annotation]?.string ?? "{}")
+            let failures: [TrialFailure] = (listed[rawValue]?.elements ?? []).map(TrialFailure.init)
+            return !failures.isEmpty && failures.text == message ? failures : [TrialFailure(message)]
+        } catch { return [TrialFailure(message)] }
+    }
 
-    /// In a failure of `service`, these words stand before the address of the API.
-    package static let missedAPI: String = "the Service kubernetes at "
-
-    /// In a failure of `dns` that only names with large answers meet, these words stand before the address.
-    package static let missedLargeAnswers: String = "TCP, for large answers, to the cluster's DNS at "
-
-    /// A stock kubelet or an earlier worker keeps the conditions of a worker that it has replaced, but does not renew
+    /// A stock kubelet keeps the conditions of a worker that it has replaced, but does not renew
     /// their heartbeat time. The result is nil for those too.
     static func condition(_ type: String, in node: JSON) -> JSON? {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
@@ -85,7 +145,7 @@ package enum NodeTrial: String, CaseIterable, Sendable {
         guard let condition = Self.condition(rawValue, in: node) else { return nil }
         return switch condition["status"]?.string {
         case "False": .passed
-        case "True": .failed(condition["message"]?.string ?? rawValue)
+        case "True": .failing(failures(in: node, message: condition["message"]?.string ?? rawValue))
         default: .unknown
         }
     }
@@ -108,9 +168,6 @@ package struct MasterTrial: Hashable, Sendable {
         case wayBack
     }
 
-    /// Ends the failure of a link that works but loses packets. The trial has waited long enough for that.
-    package static let lossEnding: String = "are often lost"
-
     package var kind: Kind
     package var target: String
     package var outcome: TrialOutcome
@@ -122,14 +179,20 @@ package struct MasterTrial: Hashable, Sendable {
     /// Reads an element of `trials` in `/tern/status`; nil for a kind that only a newer master knows.
     package init?(_ tree: JSON) {
         guard let kind = tree["kind"]?.string.flatMap(Kind.init) else { return nil }
-        let failure: TrialOutcome = tree["failure"]?.string.map { .failed($0) } ?? .unknown
+        let grade: TrialFailure.Grade = tree["grade"]?.string.flatMap(TrialFailure.Grade.init) ?? .failing
+        let failure: TrialOutcome =
+            tree["failure"]?.string.map { .failing([TrialFailure($0, grade: grade)]) } ?? .unknown
         self.init(kind, target: tree["target"]?.string ?? "", tree["passed"]?.bool == true ? .passed : failure)
     }
 
     package var tree: JSON {
         var tree: JSON = ["kind": .string(kind.rawValue), "target": .string(target)]
         if outcome != .unknown { tree["passed"] = .bool(outcome == .passed) }
-        if case .failed(let failure) = outcome { tree["failure"] = .string(failure) }
+        tree["failure"] = outcome.text.map { .string($0) }
+        if isLossy { tree["grade"] = .string(TrialFailure.Grade.lossy.rawValue) }
         return tree
     }
+
+    /// Whether the path works although it loses packets. The trial has waited long enough to tell.
+    var isLossy: Bool { outcome.failures.first?.grade == .lossy }
 }

@@ -30,11 +30,3 @@ extension Verdict {
         }
     }
 }
-
-extension Spare {
-    /// Whether a master with this answer to `/tern/status` serves.
-    package static func isReady(_ status: JSON?) -> Bool {
-        status?["leader"]?.string != nil && status?["isBehind"] != true
-            && status?[MasterVitals.field, "unready"]?.string == nil
-    }
-}

@@ -2,26 +2,6 @@
 // result only if the stored turn is still the same. No I/O.
 import API
 
-/// Whether the masters can do without one machine now.
-package enum Spare: Hashable, Sendable {
-    case yes
-    /// The cluster has too few masters to do without any, so writes pause.
-    case withPause
-    /// These other masters are not ready.
-    case no([String])
-
-    /// `voters` tells for each voting master whether it is ready. A witness counts as a voter that may be down.
-    package init(without machine: String, voters: [String: Bool], witnessCount: Int = 0) {
-        let others = voters.filter { $0.key.lowercased() != machine.lowercased() }
-        let unready = others.filter { !$0.value }.keys.sorted()
-        if others.count == voters.count || 2 * (others.count - unready.count) > voters.count + witnessCount {
-            self = .yes
-        } else {
-            self = unready.isEmpty ? .withPause : .no(unready)
-        }
-    }
-}
-
 package struct TurnRequest: Hashable, Sendable {
     package static let secondsMax: Int = 30 * 86_400
     private static let textBytesMax: Int = 512
@@ -129,7 +109,8 @@ package struct TurnRequest: Hashable, Sendable {
     package var needsLook: Bool { claim != .renew && turn.stopsMaster && turn.machine != nil }
 
     /// The turn to store. A repeated request gives the same turn, so an answer that was lost does no harm.
-    package func granted(after stored: Turn?, spare: Spare, cluster: String, now: Double) throws(Refusal) -> Turn {
+    package func granted(after stored: Turn?, spare: Quorum.Spare, cluster: String, now: Double) throws(Refusal) -> Turn
+    {
         var new = turn
         (new.began, new.cluster) = (now, cluster)
         let isAnnouncedAgain =

@@ -1,6 +1,7 @@
 // The steps of a drill: its standard ones, or those of `--faults`, as often as `--repeat` says. On installed machines
 // it refuses every step that could take the masters' majority or all workers. No I/O.
 import ChaosCore
+import Turns
 
 package struct DrillPlan: Sendable {
     /// The user's flags.
@@ -44,7 +45,7 @@ package struct DrillPlan: Sendable {
                 stopped.formUnion(names.filter(masters.contains))
                 longest = max(longest, part.milliseconds)
             }
-            return 2 * stopped.count >= masters.count ? longest : 0
+            return Quorum.isMet(by: masters.count - stopped.count, of: masters.count) ? 0 : longest
         }
     }
 

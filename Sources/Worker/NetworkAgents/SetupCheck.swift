@@ -49,7 +49,8 @@ final class SetupCheck {
         problems[NetworkAgent.routesPart] = parts.network.failure
         parts.board.recordSetup(problems, other: proxy?.setupFailure)
         let pairs: [String]? = parts.network.unencryptedPairs
-        parts.board.record(.encryption, pairs.map { TrialOutcome(failures: Array($0.prefix(Self.pairsListedMax))) })
+        parts.board.record(
+            .encryption, pairs.map { TrialOutcome($0.prefix(Self.pairsListedMax).map { TrialFailure($0) }) })
     }
 
     /// So that the condition's message stays short.

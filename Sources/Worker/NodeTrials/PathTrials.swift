@@ -83,36 +83,39 @@ package final class PathTrials {
     package func round(_ plan: TrialPlan) -> [NodeTrial: TrialOutcome?] {
         let hasBegun: Bool = beginRound(plan)
         if hasBegun { finishRound() }
-        func texts(_ level: PathGrade.Level, _ isWanted: (TrialTarget) -> Bool) -> [String] {
-            let cause: String =
-                level == .lossy ? "packets \(MasterTrial.lossEnding)" : "so many packets are lost that requests fail"
-            return tracks.filter { isWanted($0.key) && $0.value.grade.level == level && !$0.value.streak.isFailed }
-                .map { "\($0.key): \(cause)" }
+        func graded(_ level: PathGrade.Level, _ isWanted: (TrialTarget) -> Bool) -> [TrialFailure] {
+            tracks.filter { isWanted($0.key) && $0.value.grade.level == level && !$0.value.streak.isFailed }.keys.map {
+                level == .lossy
+                    ? $0.failure("packets are often lost", .lossy)
+                    : $0.failure("so many packets are lost that requests fail")
+            }
+        }
+        let missed: [TrialFailure] = plan.missedMasters.map {
+            TrialFailure("the master at \($0): no answer to a full request", path: .master, peer: $0.host)
         }
         var outcomes: [NodeTrial: TrialOutcome?] = [:]
-        outcomes[.masters] = TrialOutcome(
-            failures: plan.missedMasters.map { "\(NodeTrial.missedMaster)\($0): no answer to a full request" }
-                + [.lossy, .failing].flatMap { texts($0) { $0.trial == .masters } })
+        outcomes[.masters] = TrialOutcome(missed + [.lossy, .failing].flatMap { graded($0) { $0.trial == .masters } })
         guard hasBegun else { return outcomes }
         var streaks: [NodeTrial: [TrialStreak]] = pod == nil ? [:] : [.podNetwork: [], .nodePorts: []]
-        var risks: [String] = texts(.lossy) { $0.trial != .masters }
+        var risks: [TrialFailure] = graded(.lossy) { $0.trial != .masters }
         for (target, track) in tracks where target.trial != .masters {
             if case .pods(let peer) = target.path, plan.bypassedNodes.contains(peer.name),
-                case .failed(let text) = track.streak.outcome
+                var failure = track.streak.outcome?.failures.first
             {
-                risks.append("\(text), but Services use other pods")
+                failure.text += ", but Services use other pods"
+                risks.append(failure)
             } else {
                 streaks[target.trial, default: []].append(track.streak)
             }
         }
         // A handshake with the API may succeed where no request does.
-        let api: [String] =
-            plan.missesAllMasters ? tracks.keys.filter { $0.path == .api }.map { "\($0): no master answers" } : []
+        let api: [TrialFailure] =
+            plan.missesAllMasters ? tracks.keys.filter { $0.path == .api }.map { $0.failure("no master answers") } : []
         for (trial, own) in streaks {
-            let failing: [String] = texts(.failing) { $0.trial == trial } + (trial == .service ? api : [])
+            let failing: [TrialFailure] = graded(.failing) { $0.trial == trial } + (trial == .service ? api : [])
             outcomes[trial] = TrialStreak.outcome(of: own, failing: failing)
         }
-        if pod != nil { outcomes[.loss] = TrialOutcome(failures: risks) }
+        if pod != nil { outcomes[.loss] = TrialOutcome(risks) }
         return outcomes
     }
 
@@ -209,12 +212,12 @@ package final class PathTrials {
         }
         let isTooLarge: Bool = old.attempts.last?.hasSentFullPacket == true
         let silence: String = isTooLarge ? "small packets arrive, but none of \(pod?.mtu ?? 0) bytes" : "no answer"
-        let text: String = "\(target): \(causes.compactMap(\.self).first ?? silence)"
+        let cause: String = causes.compactMap(\.self).first ?? silence
         switch target.path {
-        case .pods(let peer) where !isTooLarge: track.streak.record(miss(text, of: peer, isWorkerUp: isWorkerUp))
+        case .pods(let peer) where !isTooLarge: track.streak.record(miss(target, cause, peer, isWorkerUp: isWorkerUp))
         // The node ports of a machine that is away are not closed.
         case .nodePort where old.streak.misses > 0 && !isWorkerUp: break
-        default: track.streak.record(TrialMiss(text))
+        default: track.streak.record(TrialMiss(target.failure(cause)))
         }
         return track
     }
@@ -230,9 +233,13 @@ package final class PathTrials {
     }
 
     /// The first miss has not asked the kubelet.
-    private func miss(_ text: String, of peer: TrialPeer, isWorkerUp: Bool) -> TrialMiss {
-        isWorkerUp
-            ? TrialMiss("\(text), although its machine answers at \(peer.address)", repeats: TrialMiss.usualRepeats - 1)
-            : TrialMiss("\(text), and its kubelet at \(peer.address) is not reached either", repeats: silentNodeRepeats)
+    private func miss(_ target: TrialTarget, _ cause: String, _ peer: TrialPeer, isWorkerUp: Bool) -> TrialMiss {
+        let machine: String =
+            isWorkerUp
+            ? "although its machine answers at \(peer.address)"
+            : "and its kubelet at \(peer.address) is not reached either"
+        return TrialMiss(
+            target.failure("\(cause), \(machine)"), repeats: isWorkerUp ? TrialMiss.usualRepeats - 1 : silentNodeRepeats
+        )
     }
 }

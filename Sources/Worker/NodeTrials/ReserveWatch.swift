@@ -34,7 +34,7 @@ package struct ReserveWatch {
                 unmeasured.remove(reserve)
             } catch {
                 if unmeasured.insert(reserve).inserted {
-                    logger.warning("cannot measure \(reserve.rawValue): \(error)")
+                    logger.warning("cannot measure \(reserve.names.phrase): \(error)")
                 }
             }
         }

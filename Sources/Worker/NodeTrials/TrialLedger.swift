@@ -37,9 +37,7 @@ package struct TrialLedger: Sendable {
     }
 
     /// The text of a trial whose last outcome is a failure.
-    package func failure(of trial: NodeTrial) -> String? {
-        if case .failed(let text) = results[trial]?.outcome { text } else { nil }
-    }
+    package func failure(of trial: NodeTrial) -> String? { results[trial]?.outcome.text }
 
     package mutating func recordRepair(of part: String, now: Instant) {
         repairs[part] = Array(((repairs[part] ?? []) + [now]).suffix(Self.repairsMax))
@@ -57,7 +55,7 @@ package struct TrialLedger: Sendable {
         let texts =
             lasting.map { "\($0.key): \($0.value.text)" }
             + contested.keys.map { "\($0): another program keeps changing it" } + (other.map { [$0] } ?? [])
-        record(.setup, TrialOutcome(failures: texts), now: now)
+        record(.setup, TrialOutcome(texts.map { TrialFailure($0) }), now: now)
     }
 
     package mutating func report(now: Instant) -> TrialReport {

@@ -14,7 +14,7 @@ package struct TrialPeer: Hashable, Sendable {
     package var address: IPAddress
     package var kubeletPort: UInt16
 
-    /// nil unless the Node is Ready and has a trial pod. Stock kubelets and earlier workers have none. They keep the
+    /// nil unless the Node is Ready and has a trial pod. Stock kubelets have none. They keep the
     /// condition of a worker that they have replaced, but do not renew its heartbeat time.
     package init?(_ node: JSON, _ peer: OverlayPeer) {
         let conditions: [JSON] = node["status", "conditions"]?.elements ?? []

@@ -6,12 +6,13 @@ import Health
 package struct TrialMiss: Hashable, Sendable {
     package static let usualRepeats = 6
 
-    /// What was tried and what happened.
-    package var text: String
+    package var failure: TrialFailure
     /// So many of these in a row are a fault.
     package var repeats: Int
 
-    package init(_ text: String, repeats: Int = usualRepeats) { (self.text, self.repeats) = (text, repeats) }
+    package init(_ failure: TrialFailure, repeats: Int = usualRepeats) {
+        (self.failure, self.repeats) = (failure, repeats)
+    }
 }
 
 package struct TrialStreak: Sendable {
@@ -43,15 +44,14 @@ package struct TrialStreak: Sendable {
         (misses, equalMisses, passes) = (misses + 1, miss == lastMiss ? equalMisses + 1 : 1, 0)
         lastMiss = miss
         // Misses whose cause keeps changing take longer.
-        if !isFailed, equalMisses >= miss.repeats || misses >= 3 * miss.repeats { outcome = .failed(miss.text) }
+        if !isFailed, equalMisses >= miss.repeats || misses >= 3 * miss.repeats { outcome = .failing([miss.failure]) }
     }
 
     /// The outcome of a trial with these targets; nil while none has failed and one has no result.
     /// `failing` has further failures of them.
-    package static func outcome(of streaks: [TrialStreak], failing: [String] = []) -> TrialOutcome? {
-        let failures: [String] =
-            failing + streaks.compactMap { if case .failed(let text) = $0.outcome { text } else { nil } }
-        if !failures.isEmpty { return TrialOutcome(failures: failures) }
+    package static func outcome(of streaks: [TrialStreak], failing: [TrialFailure] = []) -> TrialOutcome? {
+        let failures: [TrialFailure] = failing + streaks.flatMap { $0.outcome?.failures ?? [] }
+        if !failures.isEmpty { return TrialOutcome(failures) }
         return streaks.contains { $0.outcome == nil } ? nil : .passed
     }
 }

@@ -5,7 +5,7 @@ import Health
 import KernelNetwork
 import NetDNS
 
-struct TrialTarget: Hashable, CustomStringConvertible {
+struct TrialTarget: Hashable {
     enum Path: Hashable {
         case dns, api, service
         /// To the cluster's DNS over TCP, which carries the answers that are too large for a datagram.
@@ -40,16 +40,20 @@ struct TrialTarget: Hashable, CustomStringConvertible {
         }
     }
 
-    var description: String {
-        switch path {
-        case .dns: "the cluster's DNS at \(address)"
-        case .largeDNS: "\(NodeTrial.missedLargeAnswers)\(address)"
-        case .api: "\(NodeTrial.missedAPI)\(address)"
-        case .service: "the trial Service at \(address)"
-        case .pods(let peer): "pods\(NodeTrial.naming(peer.name))\(address))"
-        case .nodePort(let peer, let port): "node ports\(NodeTrial.naming(peer.name))\(address.host):\(port))"
-        case .master(let port): "\(NodeTrial.missedMaster)\(address.host):\(port)"
-        }
+    /// The failure of this target, for which `cause` is the reason.
+    func failure(_ cause: String, _ grade: TrialFailure.Grade = .failing) -> TrialFailure {
+        let (kind, peer, name): (TrialFailure.Path, String?, String) =
+            switch path {
+            case .dns: (.dns, nil, "the cluster's DNS at \(address)")
+            case .largeDNS: (.largeDNS, nil, "TCP, for large answers, to the cluster's DNS at \(address)")
+            case .api: (.api, nil, "the Service kubernetes at \(address)")
+            case .service: (.service, nil, "the trial Service at \(address)")
+            case .pods(let peer): (.pods, peer.name, "pods on \(peer.name) (\(address))")
+            case .nodePort(let peer, let port):
+                (.nodePorts, peer.name, "node ports on \(peer.name) (\(address.host):\(port))")
+            case .master(let port): (.master, address.description, "the master at \(address.host):\(port)")
+            }
+        return TrialFailure("\(name): \(cause)", path: kind, peer: peer, grade: grade)
     }
 
     /// Only a trial pod and a master take a full packet without complaint.

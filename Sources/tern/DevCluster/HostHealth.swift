@@ -27,21 +27,21 @@ package struct HostHealth {
     /// A stopped master that is no member must not start with its store: two of them would serve their old cluster.
     /// `cluster` has a line for each member, if any has answered.
     package func advising(_ findings: [Finding], beside cluster: [Finding]) -> [Finding] {
-        let former: [Host] = layout.masters.filter { host in !cluster.contains { $0.subject == "master \(host.name)" } }
+        let former: [Host] = layout.masters.filter { host in !cluster.contains { $0.machine == .master(host.name) } }
         guard former.count < layout.masters.count else { return findings }
         return findings.map { (finding: Finding) -> Finding in
-            guard let host = former.first(where: { finding.subject == "host \($0.name)" }),
+            guard let host = former.first(where: { finding.machine == .host($0.name) }),
                 HostProcess(layout: layout, host: host).pid == nil, Files.exists("\(layout.data(host))/store")
             else { return finding }
             let store: String = ".tern/\(host.name)/store"
             return Finding(
-                finding.subject, "it does not run, and is no member any more",
+                .host(host.name), "it does not run, and is no member any more",
                 remedy: "mv -T --backup=numbered \(store) \(store).old && tern start \(host.name)")
         }
     }
 
     private func finding(_ host: Host) throws -> Finding {
-        let subject = "host \(host.name)"
+        let subject: Finding.Machine = .host(host.name)
         let process = HostProcess(layout: layout, host: host)
         guard process.pid != nil else { return Finding(subject, "it does not run", remedy: "tern start \(host.name)") }
         if process.isFrozen { return Finding(subject, "it is frozen", remedy: "tern resume \(host.name)") }

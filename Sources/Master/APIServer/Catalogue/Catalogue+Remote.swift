@@ -26,4 +26,7 @@ extension Catalogue {
     package var unavailableVersions: [String] {
         remote.filter { !$0.isCurrent }.map { "\($0.group)/\($0.version)" }
     }
+
+    /// The names of the APIServices of `unavailableVersions`.
+    package var unavailableServices: [String] { remote.filter { !$0.isCurrent }.map { "\($0.version).\($0.group)" } }
 }

@@ -59,17 +59,10 @@ struct HealthChecks: Sendable {
         // data key.
         let pluginCheck = root == "healthz" ? plugins() : nil
         if let pluginCheck { names.insert(pluginCheck.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
-        // The failed checks with their reasons, as far as they do not depend on the store.
-        var known: [String: String] = pluginCheck.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
-        if root != "livez", let monitor {
-            names.append("loops")
-            // Anybody may ask, so the object is not named.
-            known["loops"] = monitor.stalled(forMoreThan: LoopMonitor.stallTicks).map { "\($0.loop) stands still" }
-        }
-        if root == "readyz", let problem = unreachability() {
-            names.append("reachable")
-            known["reachable"] = problem
-        }
+        var known: [String: String] = ownFailures(root, isDraining: isDraining)
+        if let pluginCheck { known[pluginCheck.name] = pluginCheck.problem }
+        if root != "livez", monitor != nil { names.append("loops") }
+        if known["reachable"] != nil { names.append("reachable") }
         // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let singleCheck = segments.dropFirst().joined(separator: "/")
         if segments.count > 1 && !(names + Self.alwaysKnownChecks).contains(singleCheck) {
@@ -77,17 +70,9 @@ struct HealthChecks: Sendable {
             return true
         }
         let excluded = Set(exchange.request.queryAll("exclude"))
-        if isDraining { known["shutdown"] = Self.withheldReason }
         let selected = singleCheck.isEmpty ? Set(names).subtracting(excluded) : [singleCheck]
         checkStore(isNeeded: !selected.isDisjoint(with: Self.storeChecks)) { [names, known] problem in
-            var failed = known
-            for name in ["etcd", "etcd-readiness"] { failed[name] = problem }
-            if problem != nil, confirmer.revision == nil || store.isQuarantined {
-                failed["informer-sync"] = Self.unsyncedReason
-            }
-            if problem == nil, selected.contains("informer-sync"), !remoteAPIs.hasFirstAnswers(in: store.view()) {
-                failed["informer-sync"] = "this master waits for the first answers of the aggregated APIs"
-            }
+            var failed = known.merging(storeFailures(problem, isSyncWanted: selected.contains("informer-sync"))) { $1 }
             if store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
             failed = failed.filter { selected.contains($0.key) }
             sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
@@ -95,10 +80,44 @@ struct HealthChecks: Sendable {
         return true
     }
 
+    /// The checks of `/readyz` that fail, without waiting for the leader. As there, an election does not count once
+    /// this master has served.
+    func readinessFailures(isDraining: Bool) -> [String: String] {
+        let isStarting: Bool = store.interruption != nil && confirmer.revision == nil
+        let problem: String? = outage ?? (isStarting ? Self.noLeaderReason : nil)
+        return ownFailures("readyz", isDraining: isDraining).merging(storeFailures(problem, isSyncWanted: true)) { $1 }
+    }
+
+    /// The failed checks with their reasons, as far as they do not depend on the store.
+    private func ownFailures(_ root: String, isDraining: Bool) -> [String: String] {
+        var failed: [String: String] = isDraining ? ["shutdown": Self.withheldReason] : [:]
+        if root != "livez" {
+            // Anybody may ask, so the object is not named.
+            failed["loops"] = monitor?.stalled(forMoreThan: LoopMonitor.stallTicks).map { "\($0.loop) stands still" }
+        }
+        if root == "readyz" { failed["reachable"] = unreachability() }
+        return failed
+    }
+
+    /// `problem` is why this master cannot confirm its state.
+    private func storeFailures(_ problem: String?, isSyncWanted: Bool) -> [String: String] {
+        var failed: [String: String] = [:]
+        for name in ["etcd", "etcd-readiness"] { failed[name] = problem }
+        if problem != nil, confirmer.revision == nil || store.isQuarantined {
+            failed["informer-sync"] = Self.unsyncedReason
+        }
+        if problem == nil, isSyncWanted, !remoteAPIs.hasFirstAnswers(in: store.view()) {
+            failed["informer-sync"] = "this master waits for the first answers of the aggregated APIs"
+        }
+        return failed
+    }
+
+    private var outage: String? { store.outage.map { "this master does not serve: \($0.reason)" } }
+
     /// Passes on why this master cannot confirm its state; nil if it can, or if no selected check asks.
     private func checkStore(isNeeded: Bool, _ done: @escaping @Sendable (String?) -> Void) {
         guard isNeeded else { return done(nil) }
-        if let outage = store.outage { return done("this master does not serve: \(outage.reason)") }
+        if let outage { return done(outage) }
         confirmer.confirm { result in
             if case .success = result { done(nil) } else { done(Self.noLeaderReason) }
         }

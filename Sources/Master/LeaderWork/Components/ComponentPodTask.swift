@@ -2,12 +2,11 @@
 // and writes what has changed. Nodes and pods come from the controllers' caches. Every step is idempotent.
 import API
 import Controllers
-import KVReplica
+import Health
 import Logging
 import MasterSetup
 import NIOCore
 import NetHTTP
-import NetPKI
 import Polling
 
 package final class ComponentPodTask: LeaderTask {
@@ -18,23 +17,17 @@ package final class ComponentPodTask: LeaderTask {
     /// The health port of a worker's service proxy, the same as kube-proxy's.
     private static let proxyHealthPort = 10256
     private let http: HTTPClient
-    /// The API port of the masters.
-    private let port: Int
+    private let surveyor: MasterSurveyor
     private let version: String
-    private let replica: Replica
     private let caches: Caches
     private let logger: Logger
     private let task = RestartableTask()
 
-    /// `tls` contains the master's client certificate, and `version` is the version of this program.
-    package init(
-        tls: ClientTLS, port: Int, version: String, replica: Replica, caches: Caches, group: any EventLoopGroup,
-        logger: Logger
-    ) {
-        http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
-        self.port = port
+    /// `version` is the version of this program.
+    package init(surveyor: MasterSurveyor, version: String, caches: Caches, group: any EventLoopGroup, logger: Logger) {
+        http = HTTPClient(configuration: HTTPClientConfiguration(), group: group, logger: logger)
+        self.surveyor = surveyor
         self.version = version
-        self.replica = replica
         self.caches = caches
         self.logger = logger
     }
@@ -48,29 +41,24 @@ package final class ComponentPodTask: LeaderTask {
     private func run(_ client: any ObjectClient) async {
         // Wait for current caches, because a node's version decides whether it gets component pods.
         await client.bringUpToDate([caches.nodes.copy, caches.pods.copy])
-        var lastError = ""
-        while !Task.isCancelled {
-            do throws(StatusError) {
-                try await reconcile(client, replica.status.members.filter { !$0.isWitness && !$0.name.isEmpty })
-                lastError = ""
-            } catch {
-                if !Task.isCancelled, !error.isConflict, lastError != error.message {
-                    logger.warning("failed to update the component pods: \(error)")
-                    lastError = error.message
-                }
-            }
-            do { try await Beat.sleep(atMost: Self.period) } catch { return }
+        await Periodic(every: Self.period).run {
+            do throws(StatusError) { try await reconcile(client) } catch { if !error.isConflict { throw error } }
+        } onNewFailure: {
+            logger.warning("failed to update the component pods: \($0)")
         }
     }
 
     /// Probes all hosts once, and creates or updates the pods that are out of date.
-    private func reconcile(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
+    private func reconcile(_ client: any ObjectClient) async throws(StatusError) {
+        let survey: MasterSurvey = await surveyor.survey(age: Self.period)
+        let masters: [MasterEvidence] = survey.masters.filter { master in
+            survey.members.contains { $0.name == master.name }
+        }
         let nodes = caches.nodes.all
         // Skip nodes of any other version, because an older kubelet would try to run these pods.
         let nodesOfOtherVersions = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
-        var hosts: [ComponentHost] = []
-        for master in masters where !nodesOfOtherVersions.contains(master.name) {
-            hosts.append(await probeMaster(master.name, master.host))
+        var hosts: [ComponentHost] = masters.filter { !nodesOfOtherVersions.contains($0.name) }.map {
+            host($0.name, $0)
         }
         for master in masters {
             let name: String = ComponentPod.nodeBesideKubelet(master.name)
@@ -80,7 +68,7 @@ package final class ComponentPodTask: LeaderTask {
             else { continue }
             var unneeded = ComponentHost(role: .master, name: name, address: master.host)
             unneeded.isWithoutComponents = true
-            hosts.append(kubelet.contains("+tern") ? unneeded : await probeMaster(name, master.host))
+            hosts.append(kubelet.contains("+tern") ? unneeded : host(name, master))
         }
         hosts += await probeWorkers(
             nodes.filter { !nodesOfOtherVersions.contains($0.name) && !$0.internalAddress.isEmpty })
@@ -109,17 +97,10 @@ package final class ComponentPodTask: LeaderTask {
 
     // MARK: - Health
 
-    private func probeMaster(_ name: String, _ address: String) async -> ComponentHost {
-        var host = ComponentHost(role: .master, name: name, address: address)
-        guard let ready = await fetch(address, port, "/readyz?verbose"),
-            let status = await fetch(address, port, "/tern/status")
-        else { return host }
-        // A failed check appears in the response as `[-]NAME failed: ...`.
-        host.failedChecks = Set(
-            ready.split(separator: "\n").compactMap { line in
-                line.hasPrefix("[-]") ? String(line.dropFirst("[-]".count).prefix { $0 != " " }) : nil
-            })
-        host.startedAt = Self.startedAt(status)
+    private func host(_ name: String, _ master: MasterEvidence) -> ComponentHost {
+        var host = ComponentHost(role: .master, name: name, address: master.host)
+        host.failedChecks = master.report.map { Set($0.failedChecks.keys) }
+        host.startedAt = master.report?.startedAt.map { Timestamp.text($0) }
         return host
     }
 
@@ -139,28 +120,17 @@ package final class ComponentPodTask: LeaderTask {
     private func probeWorker(_ node: NodeView) async -> ComponentHost {
         var host = ComponentHost(role: .worker, name: node.name, address: node.internalAddress)
         (host.nodeUID, host.isWithoutComponents) = (node.uid, node.traits.contains(.hasForeignProxy))
-        guard !host.isWithoutComponents,
-            let health = await fetch(host.address, Self.proxyHealthPort, "/livez", isSecure: false)
-        else { return host }
-        host.failedChecks = health.contains("\"healthy\":true") ? [] : ["proxy"]
-        host.startedAt = Self.startedAt(health)
-        return host
-    }
-
-    private static func startedAt(_ text: String) -> String? {
-        do { return try JSON.parse(text)["startedAt"]?.string } catch { return nil }
-    }
-
-    /// The body of the response to a GET; nil if the host does not answer.
-    private func fetch(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
-        let endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure)
+        guard !host.isWithoutComponents else { return host }
+        let endpoint = HTTPEndpoint(host: host.address, port: Self.proxyHealthPort, isSecure: false)
         do {
             let response = try await http.send(
-                HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: .seconds(2)))
-            return String(buffer: response.body)
+                HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: .seconds(2)))
+            let health: JSON = try JSON.parse(Array(response.body.readableBytesView))
+            host.failedChecks = health["healthy"] == true ? [] : ["proxy"]
+            host.startedAt = health["startedAt"]?.string
         } catch {
-            logger.debug("a host does not answer", metadata: ["host": "\(host)", "error": "\(error)"])
-            return nil
+            logger.debug("a host does not answer", metadata: ["host": "\(host.address)", "error": "\(error)"])
         }
+        return host
     }
 }

@@ -20,7 +20,7 @@ package final class BootstrapTask: LeaderTask {
     private let replica: Replica
     /// The kinds that the API serves. Its `current` is replaced by a new object whenever they change.
     private let catalogue: LiveCatalogue
-    private let peers: MasterPeers
+    private let surveyor: MasterSurveyor
     private let logger: Logger
     private let task = RestartableTask()
     /// The closure is the clock, in milliseconds since 1970.
@@ -28,13 +28,13 @@ package final class BootstrapTask: LeaderTask {
 
     package init(
         configuration: MasterConfiguration, identity: ClusterIdentity, replica: Replica, catalogue: LiveCatalogue,
-        peers: MasterPeers, logger: Logger
+        surveyor: MasterSurveyor, logger: Logger
     ) {
         self.configuration = configuration
         self.identity = identity
         self.replica = replica
         self.catalogue = catalogue
-        self.peers = peers
+        self.surveyor = surveyor
         self.logger = logger
     }
 
@@ -76,7 +76,7 @@ package final class BootstrapTask: LeaderTask {
         if !isBare { recordLeaderElection(term, client) }
         let endpoints = EndpointPublisher(
             bootstrap: bootstrap, client: client, serviceAddress: configuration.serviceAddress, replica: replica,
-            peers: peers, logger: logger)
+            surveyor: surveyor, logger: logger)
         await withDiscardingTaskGroup { tasks in
             // A task of its own, because a probe of a dead master takes seconds.
             tasks.addTask { await endpoints.run() }

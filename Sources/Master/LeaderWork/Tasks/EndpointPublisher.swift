@@ -17,8 +17,8 @@ package struct EndpointPublisher: Sendable {
     /// An unchanged list is compared with the stored objects once in so many rounds, in case a user has edited them.
     /// While every master is listed, ready and linked, the rounds between do nothing.
     private static let roundsPerRepair: Int = 5
-    /// A master with a stuck controller still answers requests. Earlier releases also fail on a full store.
-    private static let probeTarget: String = "/readyz?exclude=storage-space&exclude=loops"
+    /// A master with a stuck controller still answers requests.
+    private static let probeTarget: String = "/readyz?exclude=loops"
     /// The time that proxies get to see a shorter list.
     private static let farewell: Duration = .seconds(1)
 
@@ -27,18 +27,19 @@ package struct EndpointPublisher: Sendable {
     /// The Service's address. Only masters of its IP family are listed.
     package let serviceAddress: String
     let replica: Replica
-    package let peers: MasterPeers
+    package let surveyor: MasterSurveyor
     package let logger: Logger
 
     package init(
-        bootstrap: Bootstrap, client: any ObjectClient, serviceAddress: String, replica: Replica, peers: MasterPeers,
+        bootstrap: Bootstrap, client: any ObjectClient, serviceAddress: String, replica: Replica,
+        surveyor: MasterSurveyor,
         logger: Logger
     ) {
         self.bootstrap = bootstrap
         self.client = client
         self.serviceAddress = serviceAddress
         self.replica = replica
-        self.peers = peers
+        self.surveyor = surveyor
         self.logger = logger
     }
 
@@ -122,7 +123,7 @@ package struct EndpointPublisher: Sendable {
     /// Endpoints may not name loopback, where only a trial runs its masters.
     private var candidates: [ReplicaMember] {
         let family: IPFamily = IPAddress(serviceAddress)?.family ?? .v4
-        return peers.members.filter { member in
+        return surveyor.peers.members.filter { member in
             guard member.role == .voter, let address = IPAddress(member.host) else { return false }
             return !address.isLoopback && address.family == family
         }
@@ -141,18 +142,17 @@ package struct EndpointPublisher: Sendable {
 
     /// A refusal of this caller, such as 403 or 429, also shows that the master serves.
     private func probe(_ member: ReplicaMember, _ timeout: TimeAmount) async -> ServingMasters.Probe {
-        if let code = await peers.statusCode(of: member, Self.probeTarget, timeout: timeout) {
+        if let code = await surveyor.peers.statusCode(of: member, Self.probeTarget, timeout: timeout) {
             if code < 500 { return .ready }
-            return await peers.statusCode(of: member, "/readyz/shutdown", timeout: timeout) == 500 ? .gone : .unready
+            return await surveyor.peers.statusCode(of: member, "/readyz/shutdown", timeout: timeout) == 500
+                ? .gone : .unready
         }
         return replica.metrics.peer(member.id)?.isLinked == false ? .gone : .unready
     }
 
     /// Whether no other master that answers reaches this one's API. The leader's probe of itself passes no firewall.
     private func isUnreachedByOthers() async -> Bool {
-        // The parameter keeps the request out of the audit log.
-        let answers: [String: JSON] = await peers.query("/tern/status?round=1")
-        let reports: [MasterVitals] = answers.values.compactMap { $0[MasterVitals.field] }.map { MasterVitals($0) }
+        let reports: [MasterVitals] = await surveyor.answers(age: Self.period).values.map(\.vitals)
         return !reports.isEmpty && reports.allSatisfy { $0.unreached.contains(replica.configuration.name) }
     }
 

@@ -5,8 +5,6 @@ import Synchronization
 
 /// Whether this master's scheduler and controllers have filled their caches. Once true, it stays true.
 package final class CacheStatus: Sendable {
-    /// The member of `/tern/status` that shows it.
-    package static let field = "hasFilledCaches"
     private let filled = Atomic<Bool>(false)
     private let findWaits: Mutex<Waits> = Mutex(Waits())
 

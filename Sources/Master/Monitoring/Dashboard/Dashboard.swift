@@ -10,35 +10,21 @@ import NetHTTP
 import Objects
 import Operations
 import Raft
-import Synchronization
 import Turns
 
 package struct Dashboard: MasterPages {
     /// The path at which a master reports its writes of a pod to other masters.
     package static let writesPath = "/tern/writes"
 
-    /// The master's service makes the whole status, and exists only after the dashboard.
-    private final class OwnStatus: Sendable {
-        struct Reader { let read: @Sendable () -> JSON? }
+    /// The page asks every few seconds, from any number of browsers.
+    private static let surveyAgeMax: Duration = .seconds(1)
 
-        let reader: Mutex<Reader?> = Mutex(nil)
-    }
+    private let replica: Replica
+    private let surveyor: MasterSurveyor
+    private let health: HealthWatch
 
-    private let ownStatus: OwnStatus = OwnStatus()
-    let replica: Replica
-    package let peers: MasterPeers
-    /// Returns the verdict, as `/tern/health` gives it.
-    package let health: @Sendable () -> JSON
-
-    package init(replica: Replica, peers: MasterPeers, health: @escaping @Sendable () -> JSON) {
-        self.replica = replica
-        self.peers = peers
-        self.health = health
-    }
-
-    /// `status` returns this master's answer to `/tern/status`.
-    package func follow(status: @escaping @Sendable () -> JSON?) {
-        ownStatus.reader.withLock { $0 = OwnStatus.Reader(read: status) }
+    package init(_ replica: Replica, _ surveyor: MasterSurveyor, _ health: HealthWatch) {
+        (self.replica, self.surveyor, self.health) = (replica, surveyor, health)
     }
 
     /// Handles `/dashboard/`, `masters`, `history`, `pods/NAMESPACE/NAME` and the static files; nil for other paths.
@@ -66,10 +52,11 @@ package struct Dashboard: MasterPages {
 
     /// `masters`, with what follows from the same answers, so that the parts of the page agree.
     private func overview() async -> JSON {
-        let reader: OwnStatus.Reader? = ownStatus.reader.withLock { $0 }
-        var tree = await masters(own: reader?.read())
-        let status = replica.status
-        tree["majority"] = Majority(members: status.members, masters: tree["masters"]?.elements ?? []).tree
+        let survey: MasterSurvey = await surveyor.survey(age: Self.surveyAgeMax)
+        var tree = masters(survey)
+        let (status, quorum) = (replica.status, survey.quorum)
+        let needed: [String] = quorum.voters.map(\.name).filter { !quorum.exists(without: [$0]) }.sorted()
+        tree["majority"] = ["exists": .bool(quorum.exists()), "needs": .array(needed.map { .string($0) })]
         tree["witnesses"] = .array(
             status.members.filter(\.isWitness).map { JSON(["name": $0.name, "address": $0.host]) })
         // The record belongs to the holder's command.
@@ -83,20 +70,18 @@ package struct Dashboard: MasterPages {
     }
 
     /// The masters, each with the status that it reports itself, or null if it does not answer.
-    /// `own` replaces this master's short status.
-    package func masters(own: JSON? = .none) async -> JSON {
+    package func masters(_ survey: MasterSurvey) -> JSON {
         let status = replica.status
-        var reports = await peers.query("/tern/status")
-        reports[status.name] = own ?? MasterStatus.json(status)
-        let masters: [JSON] = peers.members.sorted { $0.name < $1.name }.map { member in
+        let masters: [JSON] = survey.masters.map { master in
             [
-                "name": .string(member.name), "address": .string(member.host), "isLeader": .bool(member.isLeader),
-                "status": reports[member.name] ?? .null
+                "name": .string(master.name), "address": .string(master.host),
+                "isLeader": .bool(master.name == status.leaderName), "status": master.report?.tree ?? .null
             ]
         }
         return [
             "answeredBy": .string(status.name), "leader": status.leaderName.map { .string($0) } ?? .null,
-            "term": .int(Int64(clamping: status.term.rawValue)), "masters": .array(masters), "health": health()
+            "term": .int(Int64(clamping: status.term.rawValue)), "masters": .array(masters),
+            "health": health.verdict.tree
         ]
     }
 
@@ -121,7 +106,7 @@ package struct Dashboard: MasterPages {
         if let node = pod["spec", "nodeName"]?.string, !node.isEmpty {
             sources.node = request.objects.get(.nodes, namespace: nil, name: node)
         }
-        async let remoteWrites = peers.query("\(Self.writesPath)?pod=\(percentEncode(uid))")
+        async let remoteWrites = surveyor.peers.query("\(Self.writesPath)?pod=\(percentEncode(uid))")
         if let node = sources.node { sources.kubelet = await request.kubelet(of: node, "/steps/\(percentEncode(uid))") }
         var writes = await remoteWrites
         writes[replica.configuration.name] = .array(request.writes(ofPod: uid))

@@ -19,14 +19,9 @@ import System
 import Turns
 
 package final class HealthWatch: Sendable {
-    /// Masters ask each other with this parameter, which keeps the rounds out of the audit log.
-    package static let roundParameter: String = "round"
     private static let quietPause: Duration = .seconds(4)
     /// The time between the starts of two rounds while the verdict may be about to change.
     private static let alertPause: Duration = .seconds(1)
-    /// The workers may miss a master for so long after it answers again.
-    private static let silenceEcho: Duration = .seconds(6)
-    private static let answerTimeMax: TimeAmount = .milliseconds(2500)
     private static let acceptedKey: Key = StoreKey.object(
         .configMaps, namespace: AcceptedFindings.namespace, name: AcceptedFindings.name)
 
@@ -34,11 +29,8 @@ package final class HealthWatch: Sendable {
         var judgement: Judgement?
         var outcomes: OutcomeWatch?
         var unreached: [String] = []
-        var isMissedByAll: Bool = false
         var kubelets: KubeletRota = KubeletRota()
         var memoryRoomBytes: Int64?
-        /// `StoreQuota.ownBytes` as of the last round.
-        var ownQuotaBytes: Int64?
         var accepted: (revision: Revision, findings: AcceptedFindings)?
         /// The last verdict that was shown, and what it was made from.
         var shown: (findings: Verdict, accepted: AcceptedFindings, verdict: Verdict)?
@@ -46,44 +38,35 @@ package final class HealthWatch: Sendable {
 
     /// What the loop carries from round to round.
     private struct Memory {
-        var nodes = NodeConditions()
+        /// The nodes that were not well in the last round.
+        var troubled: [Key: NodeEvidence] = [:]
         /// When this master's copy of the state was last known to be current.
         var currentAt: Duration = HealthWatch.now.steady
         var announced: Verdict = Verdict(findings: [])
         /// The masters that did not answer in the last round.
         var silent: Set<String> = []
         var silentAt: [String: Duration] = [:]
-        /// Since when this master has served without a gap.
-        var servingSince: Duration = HealthWatch.now.steady
-        var quota: StoreQuota
-        var quotaFloor: QuotaFloor
         let onChange: @Sendable (Verdict) -> Void
     }
 
     private let replica: Replica
-    private let peers: MasterPeers
+    private let surveyor: MasterSurveyor
+    private let nodes: NodeWatch
     private let remedies: Remedies
     private let addressFilter: KubeletAddressFilter
     private let isInSafeMode: Bool
     private let authorityEnd: Double?
     private let setup: [String: String]
     private let logger: Logger
-    private let cgroups: [String] = MemoryRoom.groups(HealthWatch.kernelFile("/proc/self/cgroup") ?? "")
-    private let quota: StoreQuota
-    private let quotaFile: QuotaFile
     private let createdAt: Double = Timestamp.nowSeconds()
     private let state: Mutex<State> = Mutex(State())
     private let task: RestartableTask = RestartableTask()
 
     package init(
-        _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica, _ peers: MasterPeers,
-        _ logger: Logger
+        _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica,
+        _ surveyor: MasterSurveyor, _ nodes: NodeWatch, _ logger: Logger
     ) throws {
-        (self.replica, self.peers, self.logger) = (replica, peers, logger)
-        quotaFile = QuotaFile(path: "\(configuration.dataDirectory)/quotas.json", logger: logger)
-        var quota: StoreQuota = Self.ownQuota(chosen: configuration.quotaBytes)
-        quota.hear(quotaFile.read())
-        self.quota = quota
+        (self.replica, self.surveyor, self.nodes, self.logger) = (replica, surveyor, nodes, logger)
         remedies = Remedies(isDevelopment: configuration.machine.isDevelopmentHost)
         addressFilter = KubeletAddressFilter(configuration)
         isInSafeMode = configuration.isInSafeMode
@@ -93,22 +76,10 @@ package final class HealthWatch: Sendable {
         }.min()
     }
 
-    /// The size of the state that this master could hold, unless the operator has chosen one.
-    package static func ownQuotaBytes(chosen: Int64?) -> Int { Int(ownQuota(chosen: chosen).ownBytes) }
-
-    private static func ownQuota(chosen: Int64?) -> StoreQuota {
-        let groups: [String] = MemoryRoom.groups(kernelFile("/proc/self/cgroup") ?? "")
-        let memory: Int64? = MemoryRoom.capacity(groups: groups, read: kernelFile)
-        return StoreQuota(chosenBytes: chosen, memoryBytes: memory)
-    }
+    private var peers: MasterPeers { surveyor.peers }
 
     private static var now: HealthTime {
         HealthTime(steady: .nanoseconds(Clock.sinceBoot()), wall: Timestamp.nowSeconds())
-    }
-
-    /// A kernel has the files of only one kind of cgroups, so a missing one is no fault.
-    private static func kernelFile(_ path: String) -> String? {
-        do { return try Files.text(path) } catch { return nil }
     }
 
     // MARK: For readers
@@ -128,16 +99,6 @@ package final class HealthWatch: Sendable {
         }
     }
 
-    package var tree: JSON { verdict.tree }
-
-    /// A balancer's check is small and may have a standing connection, so it can pass where requests do not.
-    package var unreachability: String? {
-        guard ProcessLimits.canOpenFile else { return "it has no file descriptor left for a new connection" }
-        return state.withLock { $0.isMissedByAll } ? "no worker gets full packets through to this master" : nil
-    }
-
-    package var hearsWorker: Bool { state.withLock { $0.outcomes }?.hearsWorker ?? false }
-
     package var kubeletTrials: [MasterTrial] { state.withLock { $0.kubelets.failedTrials } }
 
     /// Read for each answer, so that accepting a finding has its effect at once.
@@ -150,10 +111,11 @@ package final class HealthWatch: Sendable {
         return findings
     }
 
-    /// The member `vitals` of `/tern/status`. `notServing` is the reason why this master refuses requests.
-    package func vitals(_ status: ReplicaStatus, notServing: String?) -> JSON {
+    /// `notServing` is the reason why this master refuses requests.
+    package func vitals(_ status: ReplicaStatus, notServing: String?) -> MasterVitals {
         var vitals = MasterVitals()
-        vitals.unready = notServing ?? lag(status)
+        vitals.unready = notServing ?? status.lag
+        vitals.isDiskHung = notServing == nil && status.interruption?.obstacle == .slowDisk
         (vitals.isInSafeMode, vitals.authorityEnd, vitals.accepted) = (isInSafeMode, authorityEnd, accepted)
         (vitals.syncSeconds, vitals.isDiskLow) = (status.syncSeconds, status.isDiskLow)
         vitals.setup = setup
@@ -165,56 +127,34 @@ package final class HealthWatch: Sendable {
             }
         }
         vitals.diskFreeBytes = Int64(status.diskFreeBytes)
-        vitals.quotaBytes = state.withLock { $0.ownQuotaBytes } ?? quota.ownBytes
         vitals.isHistoryShort = status.isHistoryShort
         (vitals.refusesGrowth, vitals.isUndecided) = (status.refusesGrowth, status.stateTroubles.isUndecided)
         (vitals.cluster, vitals.revision) = ("\(replica.configuration.clusterID)", status.revision.rawValue)
         vitals.isCopy = replica.view().get(Key(OriginalCluster.key)) != nil
         vitals.damaged = status.members.filter { status.stateTroubles.wrong.contains($0.id) }.map(\.name)
-        vitals.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
         (vitals.unreached, vitals.memoryRoomBytes) = state.withLock { ($0.unreached, $0.memoryRoomBytes) }
         vitals.outcomes = state.withLock { $0.outcomes }?.current ?? MasterOutcomes()
-        return vitals.tree
-    }
-
-    /// A balancer names a term only to a master that does not serve while others do. It needs a certificate for that to
-    /// count here, because the claim lowers the verdict.
-    package func hear(_ probe: HTTPRequest) {
-        guard let client = probe.clientCertificate, client.isUser else { return }
-        let prefix: String = "system:node:"
-        state.withLock { $0.outcomes }?.hearProbe(
-            of: client.commonName.hasPrefix(prefix) ? String(client.commonName.dropFirst(prefix.count)) : nil,
-            othersServe: probe.header(LeaderHeader.termName) != nil)
-    }
-
-    /// Why this master's copy of the state may be old; nil if it keeps up.
-    private func lag(_ status: ReplicaStatus) -> String? {
-        if let interruption = status.interruption { return interruption.reason }
-        return status.isBehind ? "it has not caught up with the cluster's state" : nil
+        return vitals
     }
 
     // MARK: Rounds
 
-    /// `status` returns this master's own answer to `/tern/status`. `onChange` is called after a round in which a
-    /// finding began, ended, or was accepted or taken back.
+    /// `onChange` is called after a round in which a finding began, ended, or was accepted or taken back.
     package func start(
-        metrics: MetricsRegistry, outcomes: OutcomeWatch, status: @escaping @Sendable () -> JSON,
-        onChange: @escaping @Sendable (Verdict) -> Void
+        metrics: MetricsRegistry, outcomes: OutcomeWatch, onChange: @escaping @Sendable (Verdict) -> Void
     ) {
         export(to: metrics)
         state.withLock { $0.outcomes = outcomes }
-        replica.limitState(toBytes: Int(quota.bytes))
         task.begin { [self] in
-            let floor = QuotaFloor(storeDirectory: replica.configuration.dataDirectory, logger: logger)
-            var memory = Memory(quota: quota, quotaFloor: floor, onChange: onChange)
+            var memory = Memory(onChange: onChange)
             while !Task.isCancelled {
                 var look: ContinuousClock.Instant = .now
-                let due: ContinuousClock.Instant = await round(&memory, status)
+                let due: ContinuousClock.Instant = await round(&memory, outcomes)
                 // News about a node or about real work cuts a quiet pause short.
                 repeat {
                     do { try await Task.sleep(until: look + Self.alertPause) } catch { return }
                     look = .now
-                } while .now < due && !outcomes.isSuspicious && !memory.nodes.update(from: replica.view())
+                } while .now < due && !outcomes.isSuspicious && nodes.current.troubled == memory.troubled
             }
         }
     }
@@ -222,75 +162,44 @@ package final class HealthWatch: Sendable {
     package func stop() { task.end() }
 
     /// Returns when the next round is due.
-    private func round(_ memory: inout Memory, _ ownStatus: @Sendable () -> JSON) async -> ContinuousClock.Instant {
-        let began: Duration = Self.now.steady
-        let suspects: Set<String> = memory.silent
-        async let tried: [String: MasterEvidence.Port] = peers.ports(of: suspects, timeout: Self.answerTimeMax)
-        async let asked: [String: String] = peers.forkRemedies(of: suspects, timeout: Self.answerTimeMax)
-        let kubelets: [String: HTTPEndpoint] = memory.nodes.kubelets
-        async let connected: Void = tryKubelets(among: kubelets)
-        var answers: [String: JSON] = await peers.query(
-            "/tern/status?\(Self.roundParameter)=1", timeout: Self.answerTimeMax)
+    private func round(_ memory: inout Memory, _ outcomes: OutcomeWatch) async -> ContinuousClock.Instant {
+        let (began, suspects): (Duration, Set<String>) = (Self.now.steady, memory.silent)
+        async let tried: [String: MasterEvidence.Port] = peers.ports(of: suspects, timeout: MasterSurveyor.patience)
+        async let asked: [String: String] = peers.forkRemedies(of: suspects, timeout: MasterSurveyor.patience)
+        async let connected: Void = tryKubelets(among: nodes.current.kubelets)
+        let answers: [String: MasterReport] = await surveyor.answers(age: .zero, timeout: MasterSurveyor.patience)
         let (ports, forkRemedies, _) = await (tried, asked, connected)
         if Task.isCancelled { return .now }
-        // Another master may have taken over an address.
-        answers = answers.filter { $0.value["name"]?.string == $0.key }
-        let status: ReplicaStatus = replica.status
-        let members: [ReplicaMember] = status.members.filter { !$0.isWitness }.sorted { $0.name < $1.name }
-        memory.silent = Set(members.filter { $0.id != status.id && answers[$0.name] == nil }.map(\.name))
+        let (status, conditions): (ReplicaStatus, NodeConditions) = (replica.status, nodes.current)
+        memory.troubled = conditions.troubled
+        memory.silent = Set(peers.members.filter { $0.id != status.id && answers[$0.name] == nil }.map(\.name))
         let unreached: [String] = memory.silent.filter { ports[$0] != .open }.sorted()
-        let room: Int64? = MemoryRoom.bytes(groups: cgroups, read: Self.kernelFile)
+        let room: Int64? = MemoryRoom.ownBytes
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
-        if !members.isEmpty { followQuota(of: members.filter { $0.id != status.id }, answers, status, &memory) }
-        memory.nodes.update(from: replica.view())
-        state.withLock { $0.outcomes }?.round { status.hasJoined && lag(status) == nil ? memory.nodes.occupied : nil }
-        answers[status.name] = ownStatus()
-        let now: HealthTime = Self.now
-        if now.steady - memory.currentAt > Self.quietPause * 2 || lag(status) != nil {
-            memory.servingSince = now.steady
+        outcomes.round { status.hasJoined && status.lag == nil ? conditions.occupied : nil }
+        // This master's own report has the results of this round.
+        var survey: MasterSurvey = surveyor.survey(of: answers)
+        for (index, master) in survey.masters.enumerated() {
+            (survey.masters[index].port, survey.masters[index].forkRemedy) = (
+                ports[master.name], forkRemedies[master.name]
+            )
         }
-        if lag(status) == nil { memory.currentAt = now.steady }
+        let now: HealthTime = Self.now
+        if status.lag == nil { memory.currentAt = now.steady }
         var evidence = HealthEvidence(
-            masters: members.map { Self.evidence(of: $0, answers[$0.name], ports[$0.name], forkRemedies[$0.name]) },
-            nodes: memory.nodes.evidence(age: now.steady - memory.currentAt), remedies: remedies)
-        evidence.witnessCount = status.members.count { $0.isWitness && $0.role == .voter }
+            survey, nodes: conditions.evidence(age: now.steady - memory.currentAt), remedies: remedies)
         evidence.mastersAge = now.steady - began
         for name in memory.silent { memory.silentAt[name] = now.steady }
-        memory.silentAt = memory.silentAt.filter { now.steady - $0.value < Self.silenceEcho }
+        memory.silentAt = memory.silentAt.filter { now.steady - $0.value < HealthEvidence.silenceEcho }
         evidence.latelySilent = Set(memory.silentAt.keys)
         // A master that is no member knows nothing about the cluster.
-        let isMember: Bool = status.hasJoined && members.contains { $0.id == status.id }
+        let isMember: Bool = status.hasJoined && peers.members.contains { $0.id == status.id }
         let judgement: Judgement? =
             isMember ? Judgement(evidence, after: state.withLock { $0.judgement }, at: now) : nil
-        let isMissed: Bool =
-            now.steady - memory.servingSince > Self.silenceEcho && evidence.isMissedByAllNodes(master: status.name)
-        state.withLock { ($0.judgement, $0.isMissedByAll) = (judgement, isMissed) }
+        state.withLock { $0.judgement = judgement }
         announce(verdict, &memory)
-        let isUnsettled: Bool = evidence.masters.contains { $0.report?.vitals?.outcomes.isUnsettled == true }
+        let isUnsettled: Bool = survey.reports.contains(where: \.vitals.outcomes.isUnsettled)
         return judgement?.isWaiting == false && memory.silent.isEmpty && !isUnsettled ? .now + Self.quietPause : .now
-    }
-
-    /// Gives the store the smallest quota of all masters. This one's disk counts once it has the cluster's state.
-    private func followQuota(
-        of others: [ReplicaMember], _ answers: [String: JSON], _ status: ReplicaStatus, _ memory: inout Memory
-    ) {
-        let before: StoreQuota = memory.quota
-        var quota: StoreQuota = before
-        defer { memory.quota = quota }
-        if status.hasJoined, lag(status) == nil, status.diskTotalBytes > 0 {
-            quota.fit(
-                diskQuotaBytes: Int64(SpaceBudget.quotaBytes(forDisk: status.diskTotalBytes)),
-                floorBytes: memory.quotaFloor.bytes(stateBytes: status.stateBytes))
-            state.withLock { $0.ownQuotaBytes = quota.ownBytes }
-        }
-        let told: [(String, Int64?)] = others.map { member in
-            (member.name, answers[member.name]?[MasterVitals.field].map { MasterVitals($0).quotaBytes })
-        }
-        quota.hear(Dictionary(told) { first, _ in first })
-        if quota.others != before.others { quotaFile.write(quota) }
-        guard quota.bytes != before.bytes else { return }
-        replica.limitState(toBytes: Int(quota.bytes))
-        logger.notice("the store's quota follows the smallest master", metadata: ["bytes": "\(quota.bytes)"])
     }
 
     private func tryKubelets(among kubelets: [String: HTTPEndpoint]) async {
@@ -311,17 +220,6 @@ package final class HealthWatch: Sendable {
                 }
             state.withLock { $0.kubelets.record(name, failure: failure) }
         }
-    }
-
-    /// A member that was added and has not started yet has no name.
-    private static func evidence(
-        of member: ReplicaMember, _ answer: JSON?, _ port: MasterEvidence.Port?, _ forkRemedy: String?
-    ) -> MasterEvidence {
-        var evidence = MasterEvidence(
-            name: member.name.isEmpty ? member.host : member.name, host: member.host, isVoter: member.role == .voter,
-            report: answer.map { MasterReport(status: $0) }, port: port)
-        evidence.forkRemedy = forkRemedy
-        return evidence
     }
 
     /// Logs the findings that began and ended. Without a verdict, nothing is known to have done either.

@@ -29,8 +29,9 @@ final class MasterReserves: Sendable {
         (self.storeDirectory, self.services, self.logger) = (storeDirectory, services, logger)
     }
 
-    /// The texts of the low reserves.
-    var low: (own: String?, ranges: String?) { state.withLock { ($0.own.failure, $0.ranges.failure) } }
+    var low: (own: [TrialFailure], ranges: [TrialFailure]) {
+        state.withLock { ($0.own.outcome.failures, $0.ranges.outcome.failures) }
+    }
 
     var readings: [JSON] { state.withLock { $0.own.readings + $0.ranges.readings } }
 

@@ -7,6 +7,7 @@ import Health
 import KVCore
 import KVReplica
 import Kinds
+import LeaderWork
 import LocalVolumes
 import Logging
 import MasterSetup
@@ -34,10 +35,7 @@ package final class OutcomeWatch: Sendable {
         var found: MasterOutcomes = MasterOutcomes()
         /// nil until this master's copy of the state is current.
         var unconfirmed: UnconfirmedNodes?
-        var lowReserves: String?
-        var othersServedAt: ContinuousClock.Instant?
-        /// When the last probe of each node arrived.
-        var probedAt: [String: ContinuousClock.Instant] = [:]
+        var lowReserves: [TrialFailure] = []
         var triedAt: ContinuousClock.Instant?
         var openTrials: Int = 0
         var roundAt: ContinuousClock.Instant = .now
@@ -46,6 +44,7 @@ package final class OutcomeWatch: Sendable {
     private let server: APIServer
     private let controllers: ControllerGroup
     private let replica: Replica
+    private let probes: WorkerProbes
     private let reserves: MasterReserves
     private let poolSize: Int?
     private let logger: Logger
@@ -53,8 +52,9 @@ package final class OutcomeWatch: Sendable {
 
     package init(
         _ configuration: MasterConfiguration, _ server: APIServer, _ controllers: ControllerGroup, _ replica: Replica,
-        _ logger: Logger
+        _ probes: WorkerProbes, _ logger: Logger
     ) {
+        self.probes = probes
         (self.server, self.controllers, self.replica, self.logger) = (server, controllers, replica, logger)
         poolSize = configuration.cloudAddresses.flatMap { StaticPoolProvider(pool: $0)?.size }
         reserves = MasterReserves(
@@ -65,12 +65,13 @@ package final class OutcomeWatch: Sendable {
 
     /// Whether the next round should come soon.
     var isSuspicious: Bool {
-        let low: String? = reserves.low.own
+        let low: [TrialFailure] = reserves.low.own
         return server.objects.outcomes.hasFailures || state.withLock { $0.pods.isSuspicious || $0.lowReserves != low }
     }
 
     var current: MasterOutcomes {
-        var (outcomes, othersServedAt, probedAt) = state.withLock { ($0.found, $0.othersServedAt, $0.probedAt) }
+        var outcomes: MasterOutcomes = state.withLock { $0.found }
+        let (probedAt, othersServedAt) = (probes.arrivals.byNode, probes.arrivals.othersServedAt)
         let failing = server.objects.outcomes.failing().sorted { $0.value.began < $1.value.began }
         let now: Duration = WriteOutcomes.now
         outcomes.failedWrites = failing.prefix(Self.itemsMax).map { kind, streak in
@@ -101,17 +102,6 @@ package final class OutcomeWatch: Sendable {
         return outcomes
     }
 
-    /// Whether a worker's last probe is no more overdue than half of its interval.
-    var hearsWorker: Bool { state.withLock { $0.probedAt.values.contains { .now - $0 < .milliseconds(1500) } } }
-
-    /// Notes a balancer's probe. With `othersServe`, it has named the term in which other masters serve.
-    func hearProbe(of node: String?, othersServe: Bool) {
-        state.withLock { state in
-            if let node { state.probedAt[node] = .now }
-            if othersServe { state.othersServedAt = .now }
-        }
-    }
-
     /// `occupied` returns the nodes that run pods, or nil while the state may be old.
     func round(occupied: () -> [String]?) {
         let view: KVView = replica.view()
@@ -127,14 +117,9 @@ package final class OutcomeWatch: Sendable {
         found.restartedNodes = Array(found.restartedNodes.prefix(Self.itemsMax))
         found.lostVolumes = Array(controllers.caches.storage.losses.prefix(Self.itemsMax))
         found.unconfirmedNodes = Array(unconfirmedNodes(occupied).prefix(Self.itemsMax))
-        let low: String? = reserves.low.own
-        let gone: [String] = state.withLock { Array($0.probedAt.keys) }.filter {
-            controllers.caches.nodes.get($0) == nil
-        }
-        state.withLock { state in
-            (state.pods, state.found, state.lowReserves) = (pods, found, low)
-            for node in gone { state.probedAt[node] = nil }
-        }
+        let low: [TrialFailure] = reserves.low.own
+        probes.forget(probes.arrivals.byNode.keys.filter { controllers.caches.nodes.get($0) == nil })
+        state.withLock { ($0.pods, $0.found, $0.lowReserves) = (pods, found, low) }
         guard controllers.isActive,
             Self.webhookKinds.contains(where: { view.count(.prefix(Key(StoreKey.prefix($0)))) > 0 })
         else { return }
@@ -159,7 +144,7 @@ package final class OutcomeWatch: Sendable {
         let starting: Set<String> = Set(controllers.caches.unreadyPods.map(\.nodeName))
         return state.withLock { state in
             state.unconfirmed = state.unconfirmed ?? occupied().map { UnconfirmedNodes(occupied: $0, now: now) }
-            let heard: Set<String> = Set(state.probedAt.keys)
+            let heard: Set<String> = Set(probes.arrivals.byNode.keys)
             return state.unconfirmed?.round(heard: heard, starting: starting, now: now) ?? []
         }
     }

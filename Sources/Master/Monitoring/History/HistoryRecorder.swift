@@ -16,6 +16,7 @@ struct HistoryRecorder {
     /// The other masters are asked in one of so many rounds, and in each of the `eagerRounds` after a change.
     private static let roundsPerQuery: Int = 15
     private static let eagerRounds: Int = 10
+    private static let surveyAgeMax: Duration = .seconds(5)
     /// A leader that knew no leader before waits so many rounds for the accounts of all other masters.
     private static let accountRoundsMax: Int = 5
     private static let roundsPerRetry: Int = 5
@@ -62,7 +63,7 @@ struct HistoryRecorder {
         history.begin(cluster: cluster, term: termNumber, now: HistoryStore.now)
         let areCachesCurrent: Flag = Flag()
         let sources: Task<Void, Never> = Task {
-            [caches = master.surroundings.caches, client = term.client, repairs, moves] in
+            [caches = master.caches, client = term.client, repairs, moves] in
             await client.bringUpToDate([caches.nodes.copy, caches.pods.copy])
             areCachesCurrent.isSet.store(true, ordering: .releasing)
             async let moving: Void = Self.follow(BalancerMove.reason, into: moves, client) {
@@ -72,14 +73,13 @@ struct HistoryRecorder {
             await moving
         }
         defer { sources.cancel() }
-        while true {
+        await Periodic(every: Self.period).run {
             await observeMasters()
             if Task.isCancelled { return }
             if areCachesCurrent.isSet.load(ordering: .acquiring) { observeNodes() }
             observeFindings()
             for entry in history.takeNews() { announce(entry) }
             await write()
-            do { try await Beat.sleep(atMost: Self.period) } catch { return }
             round += 1
         }
     }
@@ -115,14 +115,14 @@ struct HistoryRecorder {
             eagerUntil = round + Self.eagerRounds
         }
         if round < eagerUntil || round.isMultiple(of: Self.roundsPerQuery) {
-            let answers: [String: JSON] = await master.surroundings.query("/tern/status")
-            let hasEarlierBuilds: Bool = answers.values.contains { $0[HistoryTask.statusField] == nil }
-            let versions: [String: JSON] = hasEarlierBuilds ? await master.surroundings.query("/version") : [:]
+            let survey: MasterSurvey = await master.surveyor.survey(age: round < eagerUntil ? .zero : Self.surveyAgeMax)
             for index in masters.indices {
-                complete(&masters[index], answers[masters[index].name], versions[masters[index].name])
+                guard let report = survey[masters[index].name] else { continue }
+                masters[index].startedAt = report.journal["startedAt"]?.string
+                masters[index].version = report.journal["version"]?.string
+                masters[index].heldAddress = report.sharedAddress.flatMap { $0.isHeld ? $0.address : nil }
             }
-            let hasAllAnswers: Bool = answers.count + 1 >= status.members.count { !$0.isWitness }
-            observeJournals(answers, hasAllAnswers: hasAllAnswers, hasEarlierBuilds: hasEarlierBuilds)
+            observeJournals(survey)
         }
         history.observe(masters: masters, leader: status.name, now: HistoryStore.now)
     }
@@ -139,40 +139,21 @@ struct HistoryRecorder {
         return [MasterSighting(status.name, .heard)] + others.map { MasterSighting($0.key, $0.value) }
     }
 
-    /// A master of an earlier build has no journal, and tells its version at `/version`.
-    private func complete(_ sighting: inout MasterSighting, _ status: JSON?, _ version: JSON?) {
-        if sighting.name == master.replica.configuration.name {
-            (sighting.startedAt, sighting.version) = (master.startedAt, master.version)
-            sighting.heldAddress = master.surroundings.heldAddress()
-        } else if let status {
-            let report: JSON? = status[HistoryTask.statusField]
-            sighting.startedAt = (report ?? status)["startedAt"]?.string
-            sighting.version =
-                report?["version"]?.string
-                ?? version?["gitVersion"]?.string.map {
-                    HistoryTask.version($0, commit: version?["gitCommit"]?.string ?? "")
-                }
-            if status["apiAddress", "isHeld"]?.bool == true {
-                sighting.heldAddress = status["apiAddress", "address"]?.string
-            }
+    private mutating func observeJournals(_ survey: MasterSurvey) {
+        let own: JournalExcerpt = master.observer.journal.excerpt
+        // Another master may have run all the time, and know the real cause.
+        let hasAllAnswers: Bool = survey.reports.count == survey.masters.count
+        if own.elections.last?.cause == .start, !hasAllAnswers, round < Self.accountRoundsMax { return }
+        let others: [JournalExcerpt] = survey.reports.filter { $0.name != master.replica.configuration.name }.map {
+            JournalExcerpt($0.journal, of: $0.name)
         }
-    }
-
-    private mutating func observeJournals(_ answers: [String: JSON], hasAllAnswers: Bool, hasEarlierBuilds: Bool) {
-        var own: JournalExcerpt = master.observer.journal.excerpt
-        if own.elections.last?.cause == .start {
-            // Another master may have run all the time, and know the real cause.
-            guard hasAllAnswers || round >= Self.accountRoundsMax else { return }
-            if hasEarlierBuilds { own.elections[own.elections.count - 1].forgetCause() }
-        }
-        let others: [JournalExcerpt] = answers.map { JournalExcerpt($1[HistoryTask.statusField] ?? [:], of: $0) }
         history.observe(journals: [own] + others, term: termNumber, now: HistoryStore.now)
     }
 
     // MARK: Nodes and findings
 
     private mutating func observeNodes() {
-        let caches: Caches = master.surroundings.caches
+        let caches: Caches = master.caches
         let (news, now): (HistoryObserver.News, Int64) = (master.observer.takeNews(), HistoryStore.now)
         // The changes before the first round may be in the history already, from an earlier leader.
         for (name, node, time) in news.nodeChanges where hasReadCaches {

@@ -8,38 +8,21 @@ import Logging
 
 package final class HistoryTask: LeaderTask {
     package static let taskName: LeaderTaskName = .history
-    /// The member of `/tern/status` with `report`.
-    package static let statusField: String = "journal"
 
-    /// What the task needs of the rest of the master.
-    package struct Surroundings: Sendable {
-        package var caches: Caches
-        package var commit: String
-        /// Sends a GET to the other masters, and returns the answers by name.
-        package var query: @Sendable (String) async -> [String: JSON]
-        /// The shared address, if this machine holds it.
-        package var heldAddress: @Sendable () -> String?
-
-        package init(
-            caches: Caches, commit: String, query: @escaping @Sendable (String) async -> [String: JSON],
-            heldAddress: @escaping @Sendable () -> String?
-        ) {
-            self.caches = caches
-            self.commit = commit
-            self.query = query
-            self.heldAddress = heldAddress
-        }
-    }
-
-    package let replica: Replica
-    package let surroundings: Surroundings
+    let replica: Replica
+    let caches: Caches
+    let surveyor: MasterSurveyor
     let observer: HistoryObserver
-    package let logger: Logger
-    let startedAt: String = Timestamp.microseconds(HistoryStore.now)
+    let logger: Logger
+    private let version: String
+    private let startedAt: String = Timestamp.microseconds(HistoryStore.now)
     private let task: RestartableTask = RestartableTask()
 
-    package init(_ replica: Replica, _ surroundings: Surroundings, _ logger: Logger) {
-        (self.replica, self.surroundings, self.logger) = (replica, surroundings, logger)
+    package init(
+        _ replica: Replica, _ caches: Caches, _ surveyor: MasterSurveyor, _ build: ProgramBuild?, _ logger: Logger
+    ) {
+        (self.replica, self.caches, self.surveyor, self.logger) = (replica, caches, surveyor, logger)
+        version = ProgramBuild.version + (build.map { " (commit \($0.commit.prefix(12)))" } ?? "")
         observer = HistoryObserver(replica)
     }
 
@@ -54,13 +37,7 @@ package final class HistoryTask: LeaderTask {
         return report
     }
 
-    var version: String { Self.version(ProgramBuild.version, commit: surroundings.commit) }
-
-    static func version(_ release: String, commit: String) -> String {
-        commit.isEmpty ? release : "\(release) (commit \(commit.prefix(12)))"
-    }
-
-    package func prepare() { observer.follow(surroundings.caches) }
+    package func prepare() { observer.follow(caches) }
 
     package func begin(_ term: LeaderTerm) {
         task.begin {

@@ -93,7 +93,7 @@ package struct OffsiteAnswer: Hashable, Sendable {
             for name in Set(answers.flatMap { $0.masters + [$0.trial.target] }).sorted() {
                 switch answers.first(where: { $0.trial.target == name })?.trial.outcome {
                 case .passed?: passed.append(name)
-                case .failed(let failure)?: failures.append("\(name): \(failure)")
+                case .failing(let found)?: failures.append("\(name): \(found.text)")
                 case .unknown?: trying.append(name)
                 case nil: silent.append(name)
                 }

@@ -1,11 +1,12 @@
 // Finds what stops work although all machines are well: loops, watches and webhooks. No I/O.
 import API
+import Health
 
 extension Diagnosis {
     /// So many refusals in a row are no user's single mistake.
-    private static let refusalsMin: Double = 5
+    private static let refusalsMin: Int64 = 5
     /// Older reports are over.
-    private static let recentSeconds: Double = 120
+    private static let recentSeconds: Double = 360
 
     /// An upgrade may be the cure, so none of these findings holds one back.
     private static func obstacle(_ subject: String, _ trouble: String, remedy: String) -> Finding {
@@ -14,42 +15,30 @@ extension Diagnosis {
         return finding
     }
 
-    static func loops(_ masters: [MasterFacts]) -> [Finding] {
-        var seen: Set<JSON> = []
-        // Every loop fails on a master that cannot serve, and the verdict names that master.
-        let troubles: [JSON] = masters.filter { $0.unready == nil }.flatMap { $0.loops }.filter {
-            seen.insert($0).inserted
-        }
-        let unknown: [Finding] = masters.compactMap { (master: MasterFacts) -> Finding? in
-            master.loopsError.map {
-                obstacle("master \(master.name)", "the state of its loops is unknown: \($0)", remedy: "ask again")
-            }
-        }
+    /// All of these fail on a master that cannot serve, and the verdict names that master.
+    package static func obstacles(_ reports: [MasterReport]) -> [Finding] {
+        let serving: [MasterReport] = reports.filter { $0.vitals.unready == nil }
+        return loops(serving) + webhooks(serving) + aggregatedAPIs(serving)
+    }
+
+    private static func loops(_ reports: [MasterReport]) -> [Finding] {
+        var seen: Set<MasterReport.LoopTrouble> = []
+        let troubles: [MasterReport.LoopTrouble] = reports.flatMap(\.loops).filter { seen.insert($0).inserted }
         // A loop that stands still is part of the verdict. These two are mostly the fault of one user's object.
         let remedies: [(LoopMonitor.Trouble.Kind, String, String)] = [
             (.failing, "keeps failing on", "remove that cause; the loop tries again by itself"),
             (.setAside, "has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
         ]
-        return unknown
-            + remedies.flatMap { (kind: LoopMonitor.Trouble.Kind, verb: String, remedy: String) -> [Finding] in
-                troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
-                    obstacle(
-                        $0["loop"]?.string ?? "",
-                        "it \(verb) \($0["object"]?.string ?? ""): \($0["reason"]?.string ?? "")",
-                        remedy: remedy)
-                }
-            }
-    }
-
-    static func webhooks(_ masters: [MetricsText], now: Double) -> [Finding] {
-        var refusals: [String: Double] = [:]
-        for metrics in masters {
-            let times: [MetricsText.Sample] = metrics.samples["tern_webhook_last_refusal_seconds"] ?? []
-            let recent: Set<String?> = Set(times.filter { now - $0.value < recentSeconds }.map { $0.labels["name"] })
-            for sample in metrics.samples["tern_webhook_refusals"] ?? [] where recent.contains(sample.labels["name"]) {
-                refusals[sample.labels["name"] ?? "", default: 0] += sample.value
+        return remedies.flatMap { (kind: LoopMonitor.Trouble.Kind, verb: String, remedy: String) -> [Finding] in
+            troubles.filter { $0.state == kind }.prefix(listedItemsMax).map {
+                obstacle($0.loop, "it \(verb) \($0.object): \($0.reason)", remedy: remedy)
             }
         }
+    }
+
+    private static func webhooks(_ reports: [MasterReport]) -> [Finding] {
+        let refusals: [String: Int64] = Dictionary(
+            reports.flatMap(\.webhookRefusals).map { ($0, $1) }, uniquingKeysWith: &+)
         return refusals.filter { $0.value >= refusalsMin }.keys.sorted().map {
             obstacle(
                 "webhook \($0)", "it has refused or failed all of its last requests",
@@ -59,9 +48,8 @@ extension Diagnosis {
     }
 
     /// A namespace cannot be deleted while an aggregated API cannot say what it holds there.
-    package static func aggregatedAPIs(_ masters: [MetricsText]) -> [Finding] {
-        let samples: [MetricsText.Sample] = masters.flatMap { $0.samples["aggregator_unavailable_apiservice"] ?? [] }
-        return Set(samples.filter { $0.value > 0 }.compactMap { $0.labels["name"] }).sorted().map {
+    private static func aggregatedAPIs(_ reports: [MasterReport]) -> [Finding] {
+        Set(reports.flatMap(\.unavailableAPIServices)).sorted().map {
             obstacle(
                 "APIService \($0)", "its server does not answer, so its resources fail and deleted namespaces stay",
                 remedy: "mend the server that 'kubectl describe apiservice \($0)' names, or delete the APIService")
@@ -79,12 +67,14 @@ extension Diagnosis {
         }
         return events.filter { event in
             let time: Double = event["lastTimestamp"]?.string.flatMap(Timestamp.parse) ?? 0
-            return now - time < 3 * recentSeconds
+            return now - time < recentSeconds
                 && time > readySince[event["involvedObject", "name"]?.string ?? ""] ?? 0
         }.prefix(listedItemsMax).map {
-            obstacle(
-                "node \($0["involvedObject", "name"]?.string ?? "")", $0["message"]?.string ?? "",
+            var finding = Finding(
+                .node($0["involvedObject", "name"]?.string ?? ""), $0["message"]?.string ?? "",
                 remedy: "on that machine: journalctl -u tern-worker")
+            finding.allowsUpgrade = true
+            return finding
         }
     }
 }

@@ -6,20 +6,10 @@ import Health
 extension Diagnosis {
     package static let addressAlternative: String = Remedies.addressAlternative
 
-    /// Names the master that holds the shared address. If none or several do, the verdict says so.
-    package static func sharedAddress(_ masters: [MasterFacts]) -> [Finding] {
-        let holders: [MasterFacts] = masters.filter { $0.status["apiAddress", "isHeld"] == true }
-        guard holders.count == 1, let address = holders[0].status["apiAddress", "address"]?.string else { return [] }
-        return [Finding("API address \(address) at \(holders[0].name)")]
-    }
-
     /// Gives the time of the last offsite backup. If that is not current, the verdict says so.
-    package static func offsite(_ masters: [MasterFacts]) -> [Finding] {
-        guard let standing = masters.lazy.filter({ $0.unready == nil }).compactMap({ $0.status["offsite"] }).first,
-            standing["state"]?.string == OffsiteStanding.State.current.rawValue
-        else { return [] }
-        let result: OffsiteResult = OffsiteResult(standing["result"] ?? [:])
-        return [Finding("offsite backup of \(Timestamp.text(Double(result.succeededAt)))")]
+    package static func offsite(_ survey: MasterSurvey) -> [Finding] {
+        guard case .current(let time)? = survey.reports.first(where: \.isReady)?.backup else { return [] }
+        return [Finding("offsite backup of \(Timestamp.text(time))")]
     }
 
     /// The pods that nothing replaces while their silent node might still run them.

@@ -5,7 +5,17 @@ import Health
 
 /// The result of one check.
 package struct Finding: Hashable, Sendable {
+    package enum Machine: Hashable, Sendable {
+        case master(String), node(String)
+        /// A host of the development cluster.
+        case host(String)
+    }
+
     package var subject: String
+    /// The machine that the subject names.
+    package var machine: Machine?
+    /// The trouble is that a prerequisite is absent.
+    package var isMissing: Bool = false
     /// The problem; nil if the check found none.
     package var trouble: String?
     /// The remedy: a command wherever there is one.
@@ -23,47 +33,26 @@ package struct Finding: Hashable, Sendable {
         self.remedy = remedy
     }
 
+    package init(_ machine: Machine, _ trouble: String? = nil, remedy: String? = nil) {
+        switch machine {
+        case .master(let name): self.init("master \(name)", trouble, remedy: remedy)
+        case .node(let name): self.init("node \(name)", trouble, remedy: remedy)
+        case .host(let name): self.init("host \(name)", trouble, remedy: remedy)
+        }
+        self.machine = machine
+    }
+
+    package init(missing subject: String, remedy: String) {
+        self.init(subject, "missing", remedy: remedy)
+        isMissing = true
+    }
+
     package var tree: JSON {
         var entry: JSON = ["subject": .string(subject)]
         entry["trouble"] = trouble.map { .string($0) }
         entry["remedy"] = remedy.map { .string($0) }
         entry["finding"] = health?.tree
         return entry
-    }
-}
-
-/// The state of one master, as it reports it.
-package struct MasterFacts: Sendable {
-    package var name: String
-    package var host: String
-    /// The master's API port.
-    package var port = 6443
-    /// The master's metrics; nil if it does not answer.
-    package var metrics: MetricsText?
-    /// The body of `/readyz` when that is not 200.
-    package var unready: String?
-    package var version: String?
-    /// Why `loops` is unknown.
-    package var loopsError: String?
-    /// The `loops` of `/tern/status`.
-    package var loops: [JSON] = []
-    /// All of `/tern/status`; empty if it is unknown.
-    package var status: JSON = [:]
-    /// The difference between this master's clock and the local clock, if it was measured.
-    package var clock: ClockDifference?
-
-    package init(name: String, host: String, metrics: MetricsText? = nil, unready: String? = nil) {
-        self.name = name
-        self.host = host
-        self.metrics = metrics
-        self.unready = unready
-    }
-
-    /// Whether this master has a connection to the member with this ID.
-    package func isConnectedTo(_ member: UInt64) -> Bool {
-        (metrics?.samples["etcd_network_active_peers"] ?? []).contains {
-            $0.labels["Remote"] == String(member, radix: 16) && $0.value == 1
-        }
     }
 }
 
@@ -91,16 +80,15 @@ package enum Diagnosis {
 
     /// Says whether the masters could bear a restart now, by one look. `now` is in seconds since 1970.
     package static func masters(
-        _ masters: [MasterFacts], now: Double, at environment: RunEnvironment = .machines
+        _ survey: MasterSurvey, now: Double, at environment: RunEnvironment = .machines
     ) -> [Finding] {
-        let evidence = HealthEvidence(masters, at: environment)
+        let evidence = HealthEvidence(survey, remedies: environment.remedies)
         // If no master answers, the fault may be on this machine, and nothing is known about a leader.
-        let answers: Bool = masters.contains { $0.metrics != nil }
-        let areas: [FindingName.Area] = answers ? [.master, .masters, .store, .loop, .leader] : [.master]
+        let areas: [FindingName.Area] = survey.reports.isEmpty ? [.master] : [.master, .masters, .store, .loop, .leader]
         let symptoms = HealthRules(evidence, now: now).symptomsAtOneLook.filter {
             areas.contains($0.name.area) && !$0.name.isNote
         }
-        return completed(symptoms.map { Finding($0.finding(since: now)) }, masters: masters, now: now)
+        return completed(symptoms.map { Finding($0.finding(since: now)) }, survey)
     }
 
     /// Extracts the failed checks from a `/readyz` response.
@@ -123,9 +111,9 @@ package enum Diagnosis {
             ]
         }
         return masters.map { master in
-            guard !master.answers else { return Finding("master \(master.name)") }
+            guard !master.answers else { return Finding(.master(master.name)) }
             return Finding(
-                "master \(master.name)", "it does not answer this worker; others do",
+                .master(master.name), "it does not answer this worker; others do",
                 remedy: "on another master: tern doctor")
         }
     }
@@ -158,7 +146,7 @@ package enum Diagnosis {
 
     /// Says whether each node is ready and takes pods, by one look.
     package static func nodes(_ nodes: [JSON], at environment: RunEnvironment = .machines) -> [Finding] {
-        let evidence = HealthEvidence(masters: [], nodes: NodesEvidence(nodes), remedies: environment.remedies)
+        let evidence = HealthEvidence(MasterSurvey([]), nodes: NodesEvidence(nodes), remedies: environment.remedies)
         let symptoms: [Symptom] = HealthRules(evidence, now: 0).symptomsAtOneLook
         return completed(symptoms.map { Finding($0.finding(since: 0)) }, nodes: nodes)
     }
@@ -168,7 +156,7 @@ package enum Diagnosis {
         events.map { event in
             let node = event["involvedObject", "name"]?.string ?? ""
             return Finding(
-                "node \(node)", event["message"]?.string ?? "two machines report as this node",
+                .node(node), event["message"]?.string ?? "two machines report as this node",
                 remedy: "on the one that is wrong: systemctl disable --now tern-worker, rm -r /var/lib/tern/worker/pki "
                     + "/etc/tern/worker.env, then tern join ... --name OTHER")
         }

@@ -61,7 +61,7 @@ package struct MachinePorts: Hashable, Sendable {
     /// assumption that the node uses the same one.
     package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
         Finding(
-            "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",
+            .node(node), "this master does not reach its port \(port): logs, exec and port-forward fail",
             remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).openCommand(firewall))
     }
 

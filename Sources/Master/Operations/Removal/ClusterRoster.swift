@@ -1,6 +1,7 @@
 // Decides whether a machine may be removed or replaced, and in which way (decision 0061). A machine is a master, a
 // node, or both under one name. No I/O.
 import API
+import Turns
 
 package struct ClusterRoster: Sendable {
     package struct Master: Hashable, Sendable {
@@ -86,14 +87,14 @@ package struct ClusterRoster: Sendable {
     package func requireMajority(without master: Master) throws(Refusal) {
         let others: [Master] = voters(without: master)
         guard !others.isEmpty else { throw .lastMaster(master.name) }
-        guard others.count(where: \.isRunning) * 2 > others.count else {
+        guard Quorum.isMet(by: others.count(where: \.isRunning), of: others.count) else {
             throw .noMajority(down: others.filter { !$0.isRunning }.map(\.name))
         }
     }
 
     /// Whether the others need this master's vote to remove it, so that it must not stop before.
     package func needsVote(of master: Master) -> Bool {
-        voters(without: master).count(where: \.isRunning) * 2 <= masters.count(where: \.isVoter)
+        !Quorum.isMet(by: voters(without: master).count(where: \.isRunning), of: masters.count(where: \.isVoter))
     }
 
     private func voters(without master: Master) -> [Master] { masters.filter { $0.isVoter && $0.id != master.id } }

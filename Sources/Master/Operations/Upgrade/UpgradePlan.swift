@@ -32,9 +32,12 @@ package struct MemberVersion: Hashable, Sendable {
         self.isLeader = isLeader
     }
 
-    package init(master facts: MasterFacts, isLeader: Bool) {
-        self.init(.master, facts.name, facts.host, facts.version, build: facts.metrics?.build, isLeader: isLeader)
-        port = facts.port
+    package init(_ master: MasterEvidence) {
+        let report: MasterReport? = master.report
+        self.init(
+            .master, master.name, master.host, report?.version, build: report?.build, isLeader: report?.role == "leader"
+        )
+        port = master.apiPort
     }
 
     /// Reads a worker's version from its Node.
@@ -56,18 +59,15 @@ extension [MemberVersion] {
     }
 }
 
-extension MetricsText {
-    /// The commit in `kubernetes_build_info`; nil if the program reports none.
-    package var build: ProgramBuild? {
-        samples["kubernetes_build_info"]?.first.flatMap { ProgramBuild(metricLabels: $0.labels) }
-    }
-}
-
 package struct UpgradePlan: Sendable {
     /// How the members are started.
     package enum Home: Sendable { case services, developmentCluster }
     /// The age at which a backup counts as old. Daily backups are up to 25 hours apart.
     static let backupHoursMax = 26.0
+    /// The oldest release beside which this program may run, with the time of its commit `41be169d`.
+    private static let oldest: (version: ProgramVersion?, seconds: Double) = (
+        ProgramVersion("v1.36.0+tern.2"), 1_799_159_002
+    )
 
     package var target: ProgramVersion
     /// The commit of this program; nil if it is unknown.
@@ -100,11 +100,10 @@ package struct UpgradePlan: Sendable {
     // MARK: - Decisions
 
     /// Sets the findings, with commands that fit the way in which the members are started.
-    package mutating func diagnose(masters: [MasterFacts], nodes: [JSON], now: Double) {
+    package mutating func diagnose(_ survey: MasterSurvey, nodes: [JSON], now: Double) {
         let environment: RunEnvironment = home == .services ? .machines : .development
-        findings = Diagnosis.masters(masters, now: now, at: environment) + Diagnosis.nodes(nodes, at: environment)
-        let listed: [JSON] = masters.flatMap { $0.status["members"]?.elements ?? [] }
-        learners = Set(listed.filter { $0["role"] == "learner" }.compactMap { $0["name"]?.string })
+        findings = Diagnosis.masters(survey, now: now, at: environment) + Diagnosis.nodes(nodes, at: environment)
+        learners = Set(survey.masters.filter { !$0.isVoter }.map(\.name))
     }
 
     /// Members that last reported the target version and did not answer now.
@@ -124,6 +123,12 @@ package struct UpgradePlan: Sendable {
         return build.seconds > targetBuild.seconds
     }
 
+    /// A worker of `41be169d` tells no commit, so the version alone decides for workers.
+    private func isTooOld(_ member: MemberVersion) -> Bool {
+        guard let version = member.version, let oldest = Self.oldest.version, !runsTarget(member) else { return false }
+        return version < oldest || (version == oldest && member.build?.seconds ?? .infinity < Self.oldest.seconds)
+    }
+
     /// The members that do not run the new program yet, in the order of their restarts: masters first, the leader as
     /// the last one of them, so that leadership moves once.
     package var steps: [MemberVersion] {
@@ -139,22 +144,23 @@ package struct UpgradePlan: Sendable {
     /// The trouble of a master blocks the upgrade only if another one cannot be spared beside it.
     private func blocks(_ finding: Finding) -> Bool {
         guard finding.trouble != nil, !finding.allowsUpgrade else { return false }
-        guard finding.subject.hasPrefix("master ") else { return true }
-        let troubled = Set(findings.filter { $0.trouble != nil && !$0.allowsUpgrade }.map(\.subject))
-        let masters = members.filter { $0.role == .master && !learners.contains($0.name) }
-            .map { ($0.name, !troubled.contains("master \($0.name)")) }
-        return steps.contains { step in
-            if case .no = Spare(without: step.name, voters: Dictionary(masters) { $0 && $1 }) {
-                step.role == .master
-            } else {
-                false
-            }
-        }
+        guard case .master? = finding.machine else { return true }
+        let troubled = Set(findings.filter { $0.trouble != nil && !$0.allowsUpgrade }.map(\.machine))
+        let voters = members.filter { $0.role == .master && !learners.contains($0.name) }
+        let quorum = Quorum(voters.map { Quorum.Voter(name: $0.name, isReady: !troubled.contains(.master($0.name))) })
+        return steps.contains { if case .no = quorum.spare(without: $0.name) { $0.role == .master } else { false } }
     }
 
     /// The problems that must be solved before the next member is restarted.
     package var problems: [Finding] {
         var result = findings.filter(blocks)
+        for member in members where isTooOld(member) {
+            result.append(
+                Finding(
+                    "\(member.role.rawValue) \(member.name)",
+                    "it runs a build from before the release 1.36.0+tern.2, and cannot run beside this one",
+                    remedy: "upgrade to that release first, or stop the whole cluster: docs/operate/upgrade.md"))
+        }
         for member in members {
             guard let version = member.version, isNewer(member) else { continue }
             let newer = Self.name(version, member.build)

@@ -145,6 +145,9 @@ package final class MetricFamily: Sendable {
         return entry?.value ?? 0
     }
 
+    /// The values of a gauge by their label values.
+    package var values: [[String]: Double] { series.withLock { $0.mapValues(\.value) } }
+
     /// The series of a histogram by their label values. The bucket counts are not cumulative.
     package var histograms: [(values: [String], series: (buckets: [UInt64], sum: Double, count: UInt64))] {
         series.withLock { $0 }.map { ($0.key, ($0.value.buckets, $0.value.sum, $0.value.count)) }

@@ -53,9 +53,6 @@ package struct Election: Hashable, Sendable {
         return tree
     }
 
-    /// For an account that a master without a journal may contradict.
-    package mutating func forgetCause() { (cause, gap) = (.unknown, nil) }
-
     /// The best account of one election. An observer that knew a later leader knows more. Only the winner can tell a
     /// hand-over from silence. An observer that was cut off knew no leader for longer than there was none.
     static func best(of accounts: [Election]) -> Election? {

@@ -10,13 +10,11 @@ package struct FindingEvent: Hashable, Sendable {
     /// nil for an entry of another kind. `present` are the findings of the leader's verdict.
     package init?(_ entry: HistoryEntry, among present: [HealthFinding]) {
         guard entry.kind == .findingBegan || entry.kind == .findingEnded else { return nil }
-        let parts = entry.subject.wholeMatch(of: #/(\S+) \((.+)\)/#)
-        let name: FindingName? = parts.flatMap { FindingName(rawValue: String($0.1)) }
+        let key: (name: FindingName?, subject: String)? = HealthFinding.decode(historyTitle: entry.subject)
         let isAccepted: Bool = present.contains { $0.historyTitle == entry.subject && $0.isAccepted }
         reason = entry.kind == .findingBegan ? "FindingBegan" : "FindingEnded"
-        isWarning = entry.kind == .findingBegan && !isAccepted && name?.isNote != true
-        if name?.area == .node, let node = parts.map({ String($0.2) }), ![HealthRules.cluster, "others"].contains(node)
-        {
+        isWarning = entry.kind == .findingBegan && !isAccepted && key?.name?.isNote != true
+        if key?.name?.area == .node, let node = key?.subject, ![HealthRules.cluster, "others"].contains(node) {
             // As in a kubelet's Events, the name stands for the UID, by which `kubectl describe node` finds them.
             object = ObjectReference(
                 apiVersion: "v1", kind: "Node", namespace: "", name: node, uid: node, resourceVersion: "")

@@ -143,6 +143,11 @@ extension HealthFinding {
     /// The finding's identity in the history.
     var historyTitle: String { HistoryEntry.shown("\(name) (\(subject))", bytesMax: HistoryEntry.subjectBytesMax) }
 
+    /// Decodes `historyTitle`, which is the key under which the store keeps a finding. It is nil for a shortened key.
+    static func decode(historyTitle key: String) -> (name: FindingName?, subject: String)? {
+        key.wholeMatch(of: #/(\S+) \((.+)\)/#).map { (FindingName(rawValue: String($0.1)), String($0.2)) }
+    }
+
     var historyDescription: String {
         HistoryEntry.shown(
             "\(level.rawValue)\(isAccepted ? ", accepted" : ""): \(evidence)", bytesMax: HistoryEntry.messageBytesMax)

@@ -41,7 +41,7 @@ extension PodExecutor {
         }
         switch startOutcome {
         case before: break
-        case .failed(let text): logger.warning("\(NodeTrial.podStart.rawValue): \(text)")
+        case .failing(let failures): logger.warning("\(NodeTrial.podStart.rawValue): \(failures.text)")
         default: logger.notice("\(NodeTrial.podStart.rawValue) has ended")
         }
     }

@@ -21,7 +21,8 @@ package struct StartLedger: Sendable {
     package init() {}
 
     package var outcome: TrialOutcome {
-        TrialOutcome(failures: suspects.values.filter { $0.misses >= Self.missesMin }.compactMap(\.cause))
+        TrialOutcome(
+            suspects.values.filter { $0.misses >= Self.missesMin }.compactMap(\.cause).map { TrialFailure($0) })
     }
 
     package func due(now: Nanoseconds) -> [Step] {

@@ -171,13 +171,20 @@ package final class NodeAgent: Sendable {
             let (report, time) = (await makeReport(problem, pressures, of: node), Clock.now())
             var status = NodeObject.status(report, configuration, old: node["status"] ?? [:], now: time)
             if state.withLock({ $0.runtimeVersion == nil }) { Self.keepRuntimeFields(of: node, in: &status) }
+            var patch: JSON = ["metadata": ["resourceVersion": .string(node.resourceVersion)]]
             if let trials = trialReport {
                 status = trials.added(to: status, now: time, isCordoned: node["spec", "unschedulable"] == true)
+                let failures: String? = trials.annotation(for: node)
+                if failures != node.annotations[NodeTrial.annotation] {
+                    patch["metadata", "annotations", NodeTrial.annotation] = .some(
+                        failures.map(JSON.string) ?? JSON.null)
+                }
             }
             let reportedAt = state.withLock { $0.reportedAt }
-            let isDue = (now &- reportedAt) >= configuration.statusReportEvery
+            let isDue =
+                (now &- reportedAt) >= configuration.statusReportEvery || patch["metadata", "annotations"] != .none
             guard isDue || NodeObject.differs(status, node["status"] ?? [:]) else { return .written }
-            let patch: JSON = ["metadata": ["resourceVersion": .string(node.resourceVersion)], "status": status]
+            patch["status"] = status
             let written = try await client.patch(
                 .nodes, namespace: nil, name: configuration.nodeName, subresource: "status", type: .merge, patch)
             updatePodCIDRs(written)

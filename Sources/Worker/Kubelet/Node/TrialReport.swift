@@ -49,6 +49,13 @@ package struct TrialReport: Equatable, Sendable {
         return status
     }
 
+    /// The value of `NodeTrial.annotation`, which is written together with the conditions.
+    package func annotation(for node: JSON) -> String? {
+        var all: [NodeTrial: TrialOutcome] = outcomes
+        for trial in pending { all[trial] = trial.outcome(in: node) }
+        return NodeTrial.annotation(of: all)
+    }
+
     private static func vacancy(since: JSON) -> JSON {
         [
             "type": .string(NodeTrial.occupancy), "status": "False", "lastHeartbeatTime": since,
@@ -69,7 +76,7 @@ package struct TrialReport: Equatable, Sendable {
         let (status, reason, message): (String, String, String) =
             switch outcome {
             case .passed: ("False", "TrialPassed", "the worker's trial passes")
-            case .failed(let text): ("True", "TrialFailed", text)
+            case .failing(let failures): ("True", "TrialFailed", failures.text)
             case .unknown: ("Unknown", "TrialHasNoResult", "the worker's trial has no recent result; its log says why")
             }
         var since: JSON = time

@@ -18,7 +18,7 @@ struct GuardTrial: Sendable {
         var lastGuard: pid_t?
         while true {
             let current = runningGuard
-            streak.record(current != nil && current == lastGuard ? nil : TrialMiss(trouble))
+            streak.record(current != nil && current == lastGuard ? nil : TrialMiss(TrialFailure(trouble)))
             lastGuard = current
             board.record(.fencing, streak.outcome)
             do { try await Beat.sleep(atMost: .seconds(streak.isWavering ? 1 : 2)) } catch { return }

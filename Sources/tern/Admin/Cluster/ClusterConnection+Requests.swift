@@ -1,32 +1,12 @@
 // The requests that commands send to the masters: readiness, settings and members.
 import API
 import APIClient
+import Health
 import NIOCore
-import NetBalancer
 import NetHTTP
-import Objects
 import Operations
 import Polling
 import Program
-import Raft
-
-/// A member of the store, as a master's `/tern/status` lists it.
-struct StoreMember: Hashable {
-    var id: UInt64
-    /// Empty for a member that was added but has not started yet.
-    var name: String
-    /// With `port`, the member's Raft peer address.
-    var host: String
-    var port: Int
-
-    init?(_ json: JSON) {
-        guard let address = json["address"]?.string, let peer = Backend(address) else { return nil }
-        id = UInt64(json["id"]?.string ?? "", radix: 16) ?? 0
-        name = json["name"]?.string ?? ""
-        host = peer.host
-        port = peer.port
-    }
-}
 
 extension ClusterConnection {
     /// How long `requireNodeNameAvailable` waits. By default, a node without heartbeats becomes NotReady sooner.
@@ -36,61 +16,23 @@ extension ClusterConnection {
         ClusterSettings(try await fetchJSON(ClusterSettings.path, "the cluster's settings"))
     }
 
-    func members() async throws -> [StoreMember] {
-        let status = try await fetchJSON("/tern/status", "the cluster's members")
-        return (status["members"]?.elements ?? []).compactMap { StoreMember($0) }
+    /// The report of the master that answers on this connection.
+    func report(_ subject: String = "its state") async throws -> MasterReport {
+        guard let report = MasterReport(status: try await fetchJSON(MasterReport.path, subject)) else {
+            throw CommandFailure("the master does not tell \(subject)")
+        }
+        return report
     }
+
+    func members() async throws -> [StoreMember] { try await report("the cluster's members").members }
 
     /// The client URL of the store of the master that answers on this connection. Any other master may be dead.
     func storeURL() async throws -> String {
-        let name: String = try await fetchJSON("/tern/status", "its name")[text: "name"]
-        guard let host = try await members().first(where: { $0.name == name })?.host else {
-            throw CommandFailure("the master \(name) is no member")
+        let report: MasterReport = try await report("its name")
+        guard let host = report.members.first(where: { $0.name == report.name })?.host else {
+            throw CommandFailure("the master \(report.name) is no member")
         }
         return "https://\(host.bracketed):\(try await settings().storePort)"
-    }
-
-    /// Collects each master's metrics, readiness and version, skipping the master named `excludedName`. `identity`
-    /// is the directory with the cluster's CAs and keys.
-    func masterFacts(identity: String, excluding excludedName: String? = nil) async throws -> [MasterFacts] {
-        // Uses the default settings for masters of the first release, which do not serve this path.
-        let response = try await client.raw("GET", ClusterSettings.path)
-        let settings = response.status == 200 ? try await self.settings() : ClusterSettings()
-        var ports: [String: Int] = [:]
-        for master in settings.masters.compactMap({ Backend($0) }) { ports[master.host] = master.port }
-        var masters: [MasterFacts] = []
-        for member in try await members() where !member.name.isEmpty && member.name != excludedName {
-            var facts = MasterFacts(name: member.name, host: member.host)
-            if let port = ports[member.host] { facts.port = port }
-            let server = "\(facts.host.bracketed):\(facts.port)"
-            let connection = try ClusterConnection(identity: identity, servers: [server])
-            masters.append(await connection.fetchFacts(facts))
-            await connection.client.shutdown()
-        }
-        return masters
-    }
-
-    /// Returns `facts` completed with the answers of this client's master. `metrics` is nil if a request fails.
-    private func fetchFacts(_ facts: MasterFacts) async -> MasterFacts {
-        var facts = facts
-        do {
-            let metrics = try await client.raw("GET", "/metrics")
-            facts.clock = metrics.header("date").flatMap { ClockDifference(date: $0, now: Timestamp.nowSeconds()) }
-            if metrics.status == 200 { facts.metrics = MetricsText(String(buffer: metrics.body)) }
-            let ready = try await client.raw("GET", "/readyz")
-            if ready.status != 200 { facts.unready = String(buffer: ready.body) }
-
-            let version = try await client.raw("GET", "/version")
-            facts.version = try JSON.parse(Array(version.body.readableBytesView))["gitVersion"]?.string
-        } catch { facts.metrics = nil }
-        guard facts.metrics != nil else { return facts }
-        do {
-            facts.status = try await fetchJSON("/tern/status", "its status")
-            facts.loops = facts.status["loops"]?.elements ?? []
-        } catch {
-            facts.loopsError = "\(error)"
-        }
-        return facts
     }
 
     /// Throws if a Ready node with this name has another address. Waits a while first, because after a restore the
@@ -122,7 +64,10 @@ extension ClusterConnection {
 
     /// Fetches a JSON document from one of the master's own endpoints. `subject` describes it in the error message.
     func fetchJSON(_ path: String, _ subject: String) async throws -> JSON {
-        let response = try await client.raw("GET", path)
+        try Self.json(try await client.raw("GET", path), subject)
+    }
+
+    static func json(_ response: HTTPClientResponse, _ subject: String) throws -> JSON {
         guard response.status == 200 else {
             let reason = Self.message(response).map { ": \($0)" } ?? ""
             throw CommandFailure("the master does not tell \(subject): it answers \(response.status)\(reason)")

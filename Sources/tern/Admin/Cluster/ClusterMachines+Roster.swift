@@ -1,6 +1,7 @@
 // The requests of the commands that remove and replace machines: who belongs to the cluster, and signed orders.
 import API
 import APIClient
+import Health
 import Identity
 import Machine
 import Objects
@@ -16,15 +17,10 @@ extension ClusterMachines {
     func roster() async throws -> ClusterRoster {
         // The list needs a majority, so the members that are read after it are current.
         let nodes: [JSON] = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        let facts: [MasterFacts] = try await connection.masterFacts(identity: identity)
-        let members: [JSON] = try await connection.fetchJSON("/tern/status", "the cluster's members")[list: "members"]
-        let masters: [ClusterRoster.Master] = members.compactMap { tree in
-            guard let member = StoreMember(tree) else { return nil }
-            return ClusterRoster.Master(
-                id: member.id, name: member.name, host: member.host, isVoter: tree[text: "role"] != "learner",
-                isRunning: facts.contains {
-                    ($0.name == member.name && $0.metrics != nil) || $0.isConnectedTo(member.id)
-                })
+        let survey: MasterSurvey = try await survey()
+        let masters: [ClusterRoster.Master] = survey.members.map {
+            ClusterRoster.Master(
+                id: $0.id, name: $0.name, host: $0.host, isVoter: $0.isVoter, isRunning: survey.isRunning($0.name))
         }
         return ClusterRoster(masters: masters, nodes: nodes)
     }

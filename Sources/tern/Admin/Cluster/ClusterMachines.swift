@@ -3,6 +3,7 @@
 import API
 import APIClient
 import Drill
+import Health
 import Machine
 import NIOCore
 import NetHTTP
@@ -56,9 +57,9 @@ struct ClusterMachines {
 
     /// The masters by name, and then Tern's workers. A member that is off is marked as silent.
     func members() async throws -> [MemberVersion] {
-        let masters = try await connection.masterFacts(identity: identity).sorted { $0.name < $1.name }.map { facts in
-            var member = MemberVersion(master: facts, isLeader: facts.status["role"] == "leader")
-            member.isSilent = facts.metrics == nil
+        let masters = try await survey().masters.map { master in
+            var member = MemberVersion(master)
+            member.isSilent = master.report == nil
             return member
         }
         return try await masters
@@ -69,17 +70,19 @@ struct ClusterMachines {
             }
     }
 
+    func survey() async throws -> MasterSurvey { try await connection.survey(identity: identity) }
+
     func nodes() async throws -> [JSON] {
         try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
     }
 
     /// Looks once for troubles of masters and nodes. A state that an operator has chosen is no trouble.
     func troubles() async throws -> [Finding] {
-        troubles(try await connection.masterFacts(identity: identity), try await nodes())
+        troubles(try await survey(), try await nodes())
     }
 
-    func troubles(_ masters: [MasterFacts], _ nodes: [JSON]) -> [Finding] {
-        (Diagnosis.masters(masters, now: Timestamp.nowSeconds(), at: environment)
+    func troubles(_ survey: MasterSurvey, _ nodes: [JSON]) -> [Finding] {
+        (Diagnosis.masters(survey, now: Timestamp.nowSeconds(), at: environment)
             + Diagnosis.nodes(nodes, at: environment))
             .filter { $0.trouble != nil && !$0.isDeliberate }
     }

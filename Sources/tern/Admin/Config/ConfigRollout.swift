@@ -156,13 +156,11 @@ package struct ConfigRollout {
                 !touched.contains { $0.scope == member.scope }
             }
             guard waiting.count(where: { $0.role == .master }) > 1 else { return waiting }
-            let leader = try await Repetition.answer {
-                try await flags.machines.connection.fetchJSON("/tern/status", "its leader")
-            }["leader"]
+            let leader = try await Repetition.answer { try await flags.machines.connection.report("its leader") }.leader
             let onTrial = Set(states.filter { $0.value == .onTrial }.keys.map(\.scope))
             return waiting.map { member in
                 var member = member
-                member.isLeader = leader?.string == member.name
+                member.isLeader = leader == member.name
                 return member
             }.inRestartOrder { onTrial.contains($0.scope) }
         }

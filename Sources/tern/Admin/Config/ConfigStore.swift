@@ -2,6 +2,7 @@
 // identity directory gives.
 import API
 import APIClient
+import Health
 import Operations
 import Program
 
@@ -44,7 +45,7 @@ package struct ConfigStore {
     static func ifUsed(_ connection: ClusterConnection, identity: String) async throws -> ConfigStore? {
         // The read of the key also brings the master up to date.
         let hasKey: Bool = try await SettingsKey.find(through: connection.client) != nil
-        let status: JSON = try await connection.fetchJSON("/tern/status", "its status")
+        let status: JSON = try await connection.report("its status").tree
         guard hasKey || status[ClusterConfig.statusField] == true else { return nil }
         return try await ConfigStore(connection, identity: identity)
     }

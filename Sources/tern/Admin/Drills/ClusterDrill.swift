@@ -109,11 +109,11 @@ package struct ClusterDrill: Sendable {
     private func members(
         onceWhole machines: ClusterMachines
     ) async throws -> (masters: [MemberVersion], workers: [MemberVersion]) {
-        let facts: [MasterFacts] = try await machines.connection.masterFacts(identity: machines.identity)
-        let masters: [MemberVersion] = facts.map { MemberVersion(master: $0, isLeader: false) }
+        let facts: MasterSurvey = try await machines.survey()
+        let masters: [MemberVersion] = facts.masters.map(MemberVersion.init)
         guard masters.count >= Self.mastersMin else { return (masters, []) }
         let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        let untold: String? = facts.first { $0.version == nil }.map { "master \($0.name) does not tell its version" }
+        let untold: String? = masters.first { $0.version == nil }.map { "master \($0.name) does not tell its version" }
         if let trouble = machines.troubles(facts, nodes).first?.line ?? untold {
             throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
         }
@@ -233,8 +233,7 @@ package struct ClusterDrill: Sendable {
         }
         var hosts: FaultHosts = names
         hosts.leader = try await Repetition.answer {
-            let status: JSON = try await machines.connection.fetchJSON("/tern/status", "its state")
-            guard let leader = status["leader"]?.string, names.masters.contains(leader) else {
+            guard let leader = try await machines.connection.report().leader, names.masters.contains(leader) else {
                 throw CommandFailure("no master leads")
             }
             return leader

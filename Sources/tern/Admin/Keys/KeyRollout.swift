@@ -3,6 +3,7 @@
 // rotation.
 import API
 import APIClient
+import Health
 import Identity
 import NIOCore
 import NetBalancer
@@ -35,13 +36,12 @@ struct KeyRollout {
 
     /// Lists the masters with the leader last, so that restarting them in order changes the leader only once.
     func masters() async throws -> [MasterEndpoint] {
-        let status = try await connection.fetchJSON("/tern/status", "the cluster's members")
+        let report = try await connection.report("the cluster's members")
         var servers: [String: String] = [:]
         for server in try await connection.settings().masters { servers[Backend(server)?.host ?? ""] = server }
-        let leader = status["leader"]?.string
+        let leader = report.leader
         var endpoints: [MasterEndpoint] = []
-        for json in status["members"]?.elements ?? [] {
-            guard let member = StoreMember(json) else { continue }
+        for member in report.members {
             if let server = servers[member.host] {
                 endpoints.append(MasterEndpoint(name: member.name, server: server))
             } else {
@@ -91,9 +91,9 @@ struct KeyRollout {
 
     /// Throws if a master's restart would also upgrade it.
     func requireNoUpgrade() async throws {
-        let masters = try await patiently { try await connection.masterFacts(identity: directory) }
-        for master in masters where master.metrics != nil {
-            try await machines.requireNoUpgrade(of: MemberVersion(master: master, isLeader: false))
+        let masters = try await patiently { try await machines.survey().masters }
+        for master in masters where master.report != nil {
+            try await machines.requireNoUpgrade(of: MemberVersion(master))
         }
     }
 

@@ -29,37 +29,38 @@ struct ClusterDiagnosis {
         }
         let hostFindings = try HostHealth(layout: layout).findings()
         // Drops the findings about the master and the node of a host that already has a finding of its own ("host m1").
-        let explainedSubjects = hostFindings.filter { $0.trouble != nil }.flatMap { finding in
-            ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
+        let explained: [Finding.Machine?] = hostFindings.flatMap { (finding: Finding) -> [Finding.Machine?] in
+            if finding.trouble != nil, case .host(let name)? = finding.machine {
+                [.master(name), .node(name)]
+            } else {
+                []
+            }
         }
         let cluster: ClusterReport = try await checkCluster()
         var hosts: [Finding] = HostHealth(layout: layout).advising(hostFindings, beside: cluster.findings)
         for index in hosts.indices where hosts[index].trouble != nil {
             hosts[index].health = cluster.findings.compactMap(\.health).first {
-                "host \($0.subject)" == hosts[index].subject
+                .host($0.subject) == hosts[index].machine
             }
         }
-        return (hosts + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level, [])
+        return (hosts + cluster.findings.filter { !explained.contains($0.machine) }, cluster.level, [])
     }
 
     /// One master tells the verdict. Nodes and pods are checked as far as the user may list them.
     private func checkThroughKubeconfig() async throws -> ClusterReport {
         let connection = try await target.connect(), now = Timestamp.nowSeconds()
-        let standing: MasterStanding
-        do { standing = MasterStanding(relayed: try await connection.readAsMonitor(Verdict.mastersPath)) } catch let
+        let survey: MasterSurvey
+        do { survey = try await connection.relayedSurvey() } catch let
             error as StatusError where error.code >= 500 && error.message.withTLSInWords == nil
         {
             let trouble = "none answers at \(connection.servers[0]): \(error.message)"
             return ([Finding("masters", trouble, remedy: "on a master: tern doctor")], .failing, [])
         }
-        let verdict = await standing.health(at: target.environment).verdict
-        let masters = standing.masters.map { MasterFacts(name: $0.name, host: $0.address) }
+        let verdict = survey.health(at: target.environment).verdict
         var (nodes, others): ([JSON]?, [Finding]) = (nil, [])
         do throws(StatusError) {
             nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-            let silent = Set(standing.masters.filter { $0.status == nil }.map(\.name))
-            others = try await checkPods(
-                connection.client, masters.filter { silent.contains($0.name) }, nodes ?? [], now: now)
+            others = try await checkPods(connection.client, survey.masters, nodes ?? [], now: now)
         } catch {
             if error.code == 403 {
                 printError(
@@ -71,7 +72,7 @@ struct ClusterDiagnosis {
                 ]
             }
         }
-        return (Diagnosis.findings(of: verdict, masters: masters, nodes: nodes, now: now) + others, verdict.level, [])
+        return (Diagnosis.findings(of: verdict, survey, nodes: nodes) + others, verdict.level, [])
     }
 
     private func checkCluster() async throws -> ClusterReport {
@@ -86,10 +87,10 @@ struct ClusterDiagnosis {
         guard caExpiry >= now else {
             return ([authority], .failing, [])
         }
-        let masters: [MasterFacts]
+        let survey: MasterSurvey
         do {
             if let silence = search.silence { throw silence }
-            masters = try await connection.masterFacts(identity: directory)
+            survey = try await connection.survey(identity: directory)
         } catch {
             var explanation: Finding = try await explainUnresponsiveMasters(
                 of: search.servers, connection, search.silence)
@@ -97,55 +98,47 @@ struct ClusterDiagnosis {
             return ([authority, explanation], .failing, [])
         }
         var nodes: [JSON]?
-        var others: [Finding] = await APIAddress.findings(masters) + Diagnosis.offsite(masters)
+        var others: [Finding] = await APIAddress.findings(survey) + Diagnosis.offsite(survey)
         var names = ControlPlaneNames()
         do throws(StatusError) {
             nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-            others += try await checkPods(connection.client, masters, nodes ?? [], now: now)
+            others += try await checkPods(connection.client, survey.masters, nodes ?? [], now: now)
             names = try await connection.controlPlaneNames()
         } catch {
             others.append(
                 Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
         }
-        others += try await EndpointProbe.findings(names, masters: masters, identity: directory)
+        others += try await EndpointProbe.findings(names, masters: survey.masters, identity: directory)
         // These come from workers' events, and name the log of an installed machine.
-        for index in others.indices where place == .development && others[index].subject.hasPrefix("node ") {
-            others[index].remedy = "see .tern/log/\(others[index].subject.dropFirst("node ".count)).log"
+        for index in others.indices where place == .development {
+            if case .node(let name)? = others[index].machine { others[index].remedy = "see .tern/log/\(name).log" }
         }
-        var evidence = HealthEvidence(masters, nodes: nodes, at: place)
+        var evidence = HealthEvidence(survey, nodes: nodes.map { NodesEvidence($0) }, remedies: place.remedies)
         evidence.authorityEnd = caExpiry
-        let verdict = Verdict(told: await Self.toldVerdict(connection), seeing: evidence, now: now)
-        var findings: [Finding] = Diagnosis.findings(of: verdict, masters: masters, nodes: nodes, now: now)
+        let verdict = Verdict(told: survey.verdict, seeing: evidence, now: now)
+        var findings: [Finding] = Diagnosis.findings(of: verdict, survey, nodes: nodes)
         if !findings.contains(where: { $0.subject == authority.subject }) { findings.insert(authority, at: 0) }
         // Kubelet ports are probed only when this runs on a master, with its own identity: other machines may have no
         // access to them.
         let unreached: [Finding] = target.master != nil ? await PortProbe.kubelets(of: nodes ?? []) : []
-        findings.removeAll { line in line.trouble == nil && unreached.contains { $0.subject == line.subject } }
-        return (findings + unreached + others, verdict.level, Self.downRanges(nodes ?? [], masters))
+        findings.removeAll { line in line.trouble == nil && unreached.contains { $0.machine == line.machine } }
+        return (findings + unreached + others, verdict.level, Self.downRanges(nodes ?? [], survey.masters))
     }
 
     /// The names of the masters that do not answer, and of the nodes whose heartbeats have stopped.
-    private static func silentMachines(_ nodes: [JSON], _ masters: [MasterFacts]) -> Set<String> {
-        Set(masters.filter { $0.metrics == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
+    private static func silentMachines(_ nodes: [JSON], _ masters: [MasterEvidence]) -> Set<String> {
+        Set(masters.filter { $0.report == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
     }
 
-    private static func downRanges(_ nodes: [JSON], _ masters: [MasterFacts]) -> [CIDR] {
+    private static func downRanges(_ nodes: [JSON], _ masters: [MasterEvidence]) -> [CIDR] {
         let silent: Set<String> = silentMachines(nodes, masters)
         return nodes.filter { silent.contains($0.name) }.flatMap { $0["spec", "podCIDRs"]?.elements ?? [] }
             .compactMap { $0.string.flatMap { CIDR($0) } }
     }
 
-    /// The verdict of the master; nil if it gives none, which the verdict of this command then reports.
-    private static func toldVerdict(_ connection: ClusterConnection) async -> Verdict? {
-        do {
-            let response = try await connection.client.raw("GET", "\(Verdict.path)?format=json")
-            return Verdict(try JSON.parse(Array(response.body.readableBytesView)))
-        } catch { return nil }
-    }
-
     /// Checks the pods, and the events that report trouble on nodes.
     private func checkPods(
-        _ client: RESTClient, _ masters: [MasterFacts], _ nodes: [JSON], now: Double
+        _ client: RESTClient, _ masters: [MasterEvidence], _ nodes: [JSON], now: Double
     ) async throws(StatusError) -> [Finding] {
         let pods = try await client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
         // These events show that two machines use the same node name.

@@ -131,7 +131,7 @@ package struct ClusterNotices {
     /// Any master may have to send, so each is asked. One that is down gets a warning.
     private func test(_ slot: Slot) async throws {
         let directory = try await MasterDirectory(target)
-        let answers: [JSON?] = await directory.askAll(slot.testPath, method: "POST", within: Self.testTimeMax)
+        let answers: [JSON?] = try await directory.askAll(slot.testPath, method: "POST", within: Self.testTimeMax)
         var failures: [String] = []
         for (master, answer) in zip(directory.masters, answers) {
             guard let answer else {
@@ -142,7 +142,7 @@ package struct ClusterNotices {
                 printLine("\(master.name) has sent a test.")
             } else {
                 let reason: String? = answer["failure"]?.string ?? answer["message"]?.string
-                failures.append("\(master.name): \(reason ?? "its build sends no messages: see 'tern upgrade'")")
+                failures.append("\(master.name): \(reason ?? "it gives no reason")")
             }
         }
         if answers.allSatisfy({ $0 == .none }) { failures.append("no master answers: see 'tern status'") }

@@ -10,13 +10,14 @@ import Program
 extension ClusterTarget {
     /// Fails only if the cluster refuses writes.
     package func status() async throws -> CommandReport {
-        let standing = try await MasterStanding(self)
-        let (verdict, works) = await standing.health(at: environment)
-        let members: [JSON] = standing.masters.map {
-            [
-                "name": .string($0.name), "address": .string($0.address),
-                "isRunning": .bool(runs($0.name) ?? ($0.status != nil)),
-                "status": $0.status ?? .null
+        let standing = try await survey()
+        let (verdict, works) = standing.health(at: environment)
+        let members: [JSON] = standing.asked.map {
+            var status: JSON = $0.report?.tree ?? .null
+            if !status.isNull { status["health"] = .none }
+            return [
+                "name": .string($0.name), "address": .string($0.host),
+                "isRunning": .bool(runs($0.name) ?? ($0.report != nil)), "status": status
             ]
         }
         var tree: JSON = [
@@ -25,7 +26,7 @@ extension ClusterTarget {
         for field in ["verdict", "findings"] { tree[field] = verdict.tree[field] }
         let lines =
             ["leader \(standing.leader ?? "none"), term \(standing.term)"] + table(standing).lines
-            + Self.transferLines(standing.leadingStatus)
+            + Self.transferLines(standing.spokesman?.tree)
             + ["", "verdict: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)"]
         var report = CommandReport(lines: lines, tree, status: works ? .success : .failure)
         report.highlight = verdict.level.highlight
@@ -49,12 +50,12 @@ extension ClusterTarget {
         layout.flatMap { layout in layout.host(name).map { HostProcess(layout: layout, host: $0).pid != nil } }
     }
 
-    private func table(_ standing: MasterStanding) -> TextTable {
-        let masters: [[String]] = standing.masters.map { master in
-            let isRunning = runs(master.name) ?? (master.status != nil)
-            let role = master.status?["role"]?.string ?? (isRunning ? "no answer" : "down")
-            let figures = ["appliedIndex", "revision"].map { master.status?[$0]?.int.map { "\($0)" } ?? "-" }
-            return [master.name, master.address, isRunning ? "yes" : "no", role] + figures
+    private func table(_ standing: MasterSurvey) -> TextTable {
+        let masters: [[String]] = standing.asked.map { master in
+            let isRunning = runs(master.name) ?? (master.report != nil)
+            let role = master.report?.role ?? (isRunning ? "no answer" : "down")
+            let figures = ["appliedIndex", "revision"].map { master.report?.tree[$0]?.int.map { "\($0)" } ?? "-" }
+            return [master.name, master.host, isRunning ? "yes" : "no", role] + figures
         }
         let workers = (layout?.workers ?? []).map {
             [$0.name, $0.address, runs($0.name) == true ? "yes" : "no", "worker", "-", "-"]
@@ -64,7 +65,7 @@ extension ClusterTarget {
     }
 
     package func leader() async throws -> CommandReport {
-        let standing = try await MasterStanding(self)
+        let standing = try await survey()
         guard let leader = standing.leader else { throw CommandFailure("no master leads: see 'tern status'") }
         return CommandReport(leader, ["leader": .string(leader), "term": .int(standing.term)])
     }

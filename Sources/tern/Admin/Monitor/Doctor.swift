@@ -60,7 +60,7 @@ package struct Doctor {
     }
 
     private static var root: Finding {
-        geteuid() == 0 ? Finding("root") : Finding("root", "missing", remedy: "run this as root, with sudo")
+        geteuid() == 0 ? Finding("root") : Finding(missing: "root", remedy: "run this as root, with sudo")
     }
 
     /// The machine of a development cluster whose hosts are namespaces.
@@ -111,14 +111,14 @@ package struct Doctor {
             + (canBeAccepted ? "\n        to accept it: tern doctor --accept \(finding.name)" : "")
     }
 
-    /// The lines for one finding. The trouble "missing" marks an absent prerequisite, which gets a shorter form.
+    /// The lines for one finding. An absent prerequisite gets a shorter form.
     private static func format(_ finding: Finding) -> String {
         guard let trouble = finding.trouble else {
             return finding.health.map { note(finding.subject, $0) } ?? "ok      \(finding.subject)"
         }
         let remedy = finding.remedy ?? ""
         let name: String = finding.health.map { " [\($0.name)]" } ?? ""
-        if trouble == "missing" { return "missing \(finding.subject): \(remedy)" }
+        if finding.isMissing { return "missing \(finding.subject): \(remedy)" }
         return "trouble \(finding.subject): \(trouble)\(name)".escapingControls
             + (remedy.isEmpty ? "" : "\n        -> \(remedy)")
     }

@@ -2,6 +2,7 @@
 // checks the certificate as kubectl would, and asks the master that answers for its name. `EndpointSurvey` judges.
 import API
 import APIClient
+import Health
 import Identity
 import KernelNetwork
 import Machine
@@ -22,8 +23,9 @@ enum EndpointProbe {
 
     /// No finding if the cluster has no endpoint, or if that is the shared address, which has a check of its own.
     /// `identity` is the directory with the cluster's CAs and keys.
-    static func findings(_ names: ControlPlaneNames, masters: [MasterFacts], identity: String) async throws -> [Finding]
-    {
+    static func findings(
+        _ names: ControlPlaneNames, masters: [MasterEvidence], identity: String
+    ) async throws -> [Finding] {
         guard let endpoint = names.endpoint, let target = Backend(endpoint) else { return [] }
         let resolved: [IPAddress]
         do {
@@ -59,10 +61,8 @@ enum EndpointProbe {
         var configuration = RESTClientConfiguration(servers: ["https://\(address)"], tls: tls)
         configuration.timeout = requestTimeout
         do {
-            let status = try await ClusterConnection(configuration, authorityPEM: "", servers: [address]).closing {
-                try await $0.fetchJSON("/tern/status", "its name")
-            }
-            return .master(status[text: "name"])
+            let connection = try ClusterConnection(configuration, authorityPEM: "", servers: [address])
+            return .master(try await connection.closing { try await $0.report("its name") }.name)
         } catch { return .failure("\(address): \(error)") }
     }
 }

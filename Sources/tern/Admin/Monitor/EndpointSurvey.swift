@@ -28,10 +28,10 @@ struct EndpointSurvey {
     private var unansweredRounds: Int = 0
 
     /// `addresses` are those of the endpoint's host, each as `address:port`.
-    init(endpoint: String, addresses: [String], masters: [MasterFacts]) {
+    init(endpoint: String, addresses: [String], masters: [MasterEvidence]) {
         self.endpoint = endpoint
-        expected = Set(masters.filter { $0.metrics != nil && $0.unready == nil }.map(\.name))
-        isDirect = Set(addresses).isSubset(of: masters.map { "\($0.host.bracketed):\($0.port)" })
+        expected = Set(masters.filter { $0.report?.isReady == true }.map(\.name))
+        isDirect = Set(addresses).isSubset(of: masters.map { "\($0.host.bracketed):\($0.apiPort)" })
     }
 
     var isComplete: Bool {

@@ -22,18 +22,17 @@ struct HistoryReader {
         let answers = responses.compactMap { HistoryAnswer($0) }
         if let newest = answers.max(by: { ($0.revision, $1.master) < ($1.revision, $0.master) }) { return newest }
         guard let refusal = responses.first else { throw CommandFailure("no master answers: see 'tern status'") }
-        throw CommandFailure(
-            refusal["message"]?.string ?? "the masters that answer run a build without a history: see 'tern upgrade'")
+        throw CommandFailure(refusal["message"]?.string ?? "the masters' answer is no history")
     }
 
     private func ask(_ path: String) async throws -> [JSON] {
         switch source {
         case .one(let connection): return [try await connection.readAsMonitor(path)]
         case .each(let directory):
-            let quick = await directory.askAll(path, within: .seconds(1)).compactMap(\.self)
+            let quick = try await directory.askAll(path, within: .seconds(1)).compactMap(\.self)
             // A busy master may miss the short limit.
             if quick.contains(where: { HistoryAnswer($0) != nil }) { return quick }
-            return await directory.askAll(path, within: .seconds(5)).compactMap(\.self)
+            return try await directory.askAll(path, within: .seconds(5)).compactMap(\.self)
         }
     }
 }

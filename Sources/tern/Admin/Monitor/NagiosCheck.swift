@@ -8,7 +8,7 @@ package enum NagiosCheck {
     package static func run(_ choose: () throws -> ClusterTarget) async -> CommandReport {
         do {
             let target: ClusterTarget = try choose()
-            let (verdict, works) = try await MasterStanding(target).health(at: target.environment)
+            let (verdict, works) = try await target.survey().health(at: target.environment)
             return report(verdict, works: works)
         } catch { return report("UNKNOWN", .unknown, "\(error)", details: []) }
     }

@@ -71,8 +71,7 @@ extension ClusterMachines {
     /// Throws unless the machine's master and its node are ready, and the node has reported since this boot.
     func requireService(of machine: WholeMachine, boot: String?) async throws {
         if let master = machine.names.master {
-            let facts = try await connection.masterFacts(identity: identity).first { $0.name == master }
-            guard Spare.isReady(facts?.status) else { throw CommandFailure("its master is not ready") }
+            guard try await survey()[master]?.isReady == true else { throw CommandFailure("its master is not ready") }
         }
         guard let node = try await nodes().first(where: { $0.name == machine.names.node }) else { return }
         guard NodeEvidence(node).readiness == .ready,

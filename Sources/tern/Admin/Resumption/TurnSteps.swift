@@ -54,7 +54,7 @@ package struct TurnSteps {
     ) async throws -> CommandReport {
         var turn = Turn(id: "", .work, reason: reason)
         turn.machine = machine
-        let node = try await names(of: machine, try await MasterStanding(target).masters)?.node ?? ""
+        let node = try await names(of: machine, try await target.survey().masters)?.node ?? ""
         turn.record[ReadyWorkloads.key] =
             ReadyWorkloads(on: node, pods: try await connection.client.allPods()).text
 
@@ -109,20 +109,20 @@ package struct TurnSteps {
         printLine("The turn is free.")
     }
 
-    private func names(of machine: String, _ masters: [MasterStanding.Master]) async throws -> MachineNames? {
+    private func names(of machine: String, _ masters: [MasterEvidence]) async throws -> MachineNames? {
         MachineNames(
-            machine, masters: Dictionary(masters.map { ($0.name, $0.address) }) { first, _ in first },
+            machine, masters: Dictionary(masters.map { ($0.name, $0.host) }) { first, _ in first },
             nodes: try await connection.client.list(.nodes, namespace: nil, ListOptions()).items)
     }
 
     /// Whether the machine's master, its node and its workloads are ready, as far as it has them.
     private func isBack(_ machine: String, _ workloads: ReadyWorkloads) async throws -> Bool {
         do {
-            let masters = try await MasterStanding(target).masters
+            let masters = try await target.survey().masters
             guard !masters.isEmpty else { return false }
             let names = try await names(of: machine, masters)
             let master = masters.first { $0.name == names?.master }
-            if let master, !Spare.isReady(master.status) { return false }
+            if let master, master.report?.isReady != true { return false }
             guard let name = names?.node else { return true }
             let node = try await connection.client.get(.nodes, namespace: nil, name: name)
             guard NodeEvidence(node).readiness == .ready else { return false }

@@ -29,7 +29,7 @@ struct MemberReturn {
     /// first runs `check`, and a `Rollout.Unchanged` from it ends the wait.
     func wait(seconds: Int, watchesAll: Bool, check: () async throws -> Void = {}) async throws {
         var reports = WorkerReports()
-        let own = "\(member.role == .master ? "master" : "node") \(member.name)"
+        let own: Finding.Machine = member.role == .master ? .master(member.name) : .node(member.name)
         let wait = Wait(seconds: seconds, every: .milliseconds(500)).showing(
             "\(member.role.rawValue) \(member.name) is back")
         try await wait.insist(while: { !($0 is Rollout.Unchanged) }) {
@@ -43,8 +43,9 @@ struct MemberReturn {
             }
             let new = try await machines.troubles().first { finding in
                 // A master that has just started may sync slowly for a while, and serves all the same.
-                let harms = finding.subject.hasPrefix("node") || !finding.allowsUpgrade
-                return !formerTroubles.contains(Self.kind(finding)) && harms && (watchesAll || finding.subject == own)
+                let harms =
+                    finding.health.flatMap { FindingName(rawValue: $0.name) }?.area == .node || !finding.allowsUpgrade
+                return !formerTroubles.contains(Self.kind(finding)) && harms && (watchesAll || finding.machine == own)
             }
             if let new { throw CommandFailure(new.line) }
         }

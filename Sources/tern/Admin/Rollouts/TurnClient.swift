@@ -37,12 +37,9 @@ struct TurnClient: TurnCounter {
             return (true, answer["pauses"] == true)
         }
         guard request.needsLook, let machine = request.turn.machine else { return (false, false) }
-        let masters = try await ClusterConnection(identity: identity, servers: servers).closing {
-            try await $0.masterFacts(identity: identity)
+        let spare = try await ClusterConnection(identity: identity, servers: servers).closing {
+            try await $0.survey(identity: identity).quorum.spare(without: machine)
         }
-        let spare = Spare(
-            without: machine,
-            voters: Dictionary(masters.map { ($0.name, $0.metrics != nil && $0.unready == nil) }) { $0 && $1 })
         if case .no(let unready) = spare { throw TurnRequest.Refusal.noSpare(machine: machine, unready: unready) }
         return (false, spare == .withPause)
     }

@@ -1,6 +1,7 @@
 // Checks whether the network lets the masters share an address: before it is set, and from each further machine.
 import API
 import APIClient
+import Health
 import KernelNetwork
 import Machine
 import Operations
@@ -36,12 +37,12 @@ enum APIAddress {
         return nil
     }
 
-    static func findings(_ masters: [MasterFacts]) async -> [Finding] {
-        let findings: [Finding] = Diagnosis.sharedAddress(masters)
-        guard let found = findings.first, found.trouble == nil,
-            let holder = masters.first(where: { $0.status["apiAddress", "isHeld"] == true }),
-            await !PortProbe.isReachable(holder.status["apiAddress", "address"]?.string ?? "", holder.port)
-        else { return findings }
-        return [Finding(found.subject, "this machine does not reach it", remedy: Diagnosis.addressAlternative)]
+    /// Names the master that holds the shared address. If none or several do, the verdict says so.
+    static func findings(_ survey: MasterSurvey) async -> [Finding] {
+        let holders: [MasterEvidence] = survey.masters.filter { $0.report?.sharedAddress?.isHeld == true }
+        guard holders.count == 1, let address = holders[0].report?.sharedAddress?.address else { return [] }
+        let subject: String = "API address \(address) at \(holders[0].name)"
+        guard await !PortProbe.isReachable(address, holders[0].apiPort) else { return [Finding(subject)] }
+        return [Finding(subject, "this machine does not reach it", remedy: Diagnosis.addressAlternative)]
     }
 }

@@ -3,6 +3,7 @@
 // majority, because the new member votes only after it has caught up. Every step is idempotent.
 import API
 import APIClient
+import Health
 import Identity
 import Logging
 import Machine
@@ -167,13 +168,13 @@ struct MasterJoin {
     private func requireConfirmedDown(
         _ former: StoreMember, _ connection: ClusterConnection, _ identity: String
     ) async throws {
-        let others = try await connection.masterFacts(identity: identity, excluding: name)
-        if let observer = others.first(where: { $0.isConnectedTo(former.id) }) {
+        let others = try await connection.survey(identity: identity).reports.filter { $0.name != name }
+        if let observer = others.first(where: { $0.heard.contains(former.name) }) {
             throw CommandFailure(
                 "the master \(name) at \(former.host) runs: \(observer.name) hears it, this machine does not reach it. "
                     + "Stop it first, or choose another --name")
         }
-        guard others.contains(where: { $0.metrics != nil }) else {
+        guard !others.isEmpty else {
             throw CommandFailure("no master says whether it hears \(name) at \(former.host): nothing was changed")
         }
     }

@@ -23,13 +23,14 @@ package enum StoreMembers {
 
     /// The members as the masters tell them.
     package static func list(_ target: ClusterTarget) async throws -> CommandReport {
-        let standing = try await MasterStanding(target)
-        guard let status = standing.leadingStatus else { throw CommandFailure("no master answers: see 'tern status'") }
+        guard let status = try await target.survey().spokesman else {
+            throw CommandFailure("no master answers: see 'tern status'")
+        }
         return report(
-            status[list: "members"].map {
+            status.members.map {
                 Row(
-                    id: $0[text: "id"], name: $0[text: "name"], role: $0[text: "role"], address: $0[text: "address"],
-                    isLeader: $0["isLeader"] == true)
+                    id: String($0.id, radix: 16), name: $0.name, role: $0.isVoter ? "voter" : "learner",
+                    address: "\($0.host.bracketed):\($0.port)", isLeader: $0.isLeader)
             })
     }
 

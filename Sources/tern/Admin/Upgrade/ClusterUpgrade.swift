@@ -114,17 +114,13 @@ package struct ClusterUpgrade {
             throw CommandFailure("this program has no version")
         }
         try requireUnexpiredCA(connection)
-        let status = try await connection.fetchJSON("/tern/status", "its state")
-        let masters = try await connection.masterFacts(identity: machines.identity)
-        let nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-        let workers = await Self.workers(
-            nodes.filter { !$0.isStockNode }, target: target, connection.client)
-        let leader = status["leader"]?.string
-        let members = masters.map { MemberVersion(master: $0, isLeader: $0.name == leader) } + workers
+        let survey = try await machines.survey()
+        let nodes = try await machines.nodes()
+        let workers = await Self.workers(nodes.filter { !$0.isStockNode }, target: target, machines)
+        let members = survey.masters.map(MemberVersion.init) + workers
         let now = Timestamp.nowSeconds()
-        // Masters of the first release report no log entry format; they write format 1. Only encryption raises the
-        // format above 2.
-        let format = Int(status["entryVersion"]?.int ?? 1)
+        // Only encryption raises the format above 2.
+        let format = survey.spokesman?.entryFormat ?? 0
         let newestBackupTime = BackupName.newest(Files.names(in: backups))
         // `formats` is the log entry format in use now, and the newest one that this program would write.
         var plan = UpgradePlan(
@@ -133,18 +129,18 @@ package struct ClusterUpgrade {
             backupAge: newestBackupTime.map { now - $0 },
             backupCommand: "\(home == .services ? "tern" : executablePath()) backup \(backups)")
         plan.targetBuild = ProgramBuild.current
-        plan.diagnose(masters: masters, nodes: nodes, now: now)
+        plan.diagnose(survey, nodes: nodes, now: now)
         return plan
     }
 
     /// The maximum number of kubelets that are asked for their commit concurrently.
     private static let concurrentRequestsMax = 16
 
-    /// Returns each node's version and commit. The Node object has only the version, so the commit comes from the
-    /// kubelet's metrics; an annotation could be stale after a rollback. Only Ready nodes of the target version are
+    /// Returns each node's version and commit. The Node object has only the version, so the worker
+    /// is asked for its commit; an annotation could be stale after a rollback. Only Ready nodes of the target version are
     /// asked.
     private static func workers(
-        _ nodes: [JSON], target: ProgramVersion, _ client: RESTClient
+        _ nodes: [JSON], target: ProgramVersion, _ machines: ClusterMachines
     ) async -> [MemberVersion] {
         var workers = nodes.map { MemberVersion(node: $0) }
         let indicesToQuery = nodes.indices.filter { index in
@@ -159,24 +155,19 @@ package struct ClusterUpgrade {
                 if startedCount >= concurrentRequestsMax, let (finishedIndex, worker) = await group.next() {
                     workers[finishedIndex] = worker
                 }
-                group.addTask { [worker = workers[index]] in (index, await withBuild(worker, client)) }
+                group.addTask { [worker = workers[index]] in (index, await withBuild(worker, machines)) }
             }
             for await (finishedIndex, worker) in group { workers[finishedIndex] = worker }
         }
         return workers
     }
 
-    /// Returns the worker with the commit from its kubelet's metrics, or unchanged if the kubelet does not answer.
-    private static func withBuild(_ original: MemberVersion, _ client: RESTClient) async -> MemberVersion {
+    /// Returns the worker with its commit, or unchanged if it does not answer. A worker of `41be169d` tells none.
+    private static func withBuild(_ original: MemberVersion, _ machines: ClusterMachines) async -> MemberVersion {
         var worker = original
         do {
-            let response = try await client.raw("GET", "/api/v1/nodes/\(worker.name)/proxy/metrics")
-            if response.status == 200 {
-                (worker.build, worker.isSilent) = (MetricsText(String(buffer: response.body)).build, false)
-            } else {
-                printError(
-                    "warning: the commit of worker \(worker.name) is unknown: HTTP status \(response.status)")
-            }
+            let labels: [String: String] = try await machines.facts(of: worker)?["build"]?.stringMap ?? [:]
+            (worker.build, worker.isSilent) = (ProgramBuild(metricLabels: labels), false)
         } catch { printError("warning: the commit of worker \(worker.name) is unknown: \(error)") }
         return worker
     }

@@ -10,6 +10,7 @@ import NIOPosix
 import NetHTTP
 import Operations
 import Program
+import Turns
 import WhatIf
 
 struct DashboardProxy: HTTPService {
@@ -99,7 +100,7 @@ extension ClusterTarget {
         let key = SymmetricKey(size: .bits128).withUnsafeBytes { bytes in
             bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         }
-        let losses = LossReadings { try await Self.picture(connection.client).losses(voters: []) }
+        let losses = LossReadings { try await Self.picture(connection.client).losses(among: Quorum([])) }
         let service = DashboardProxy(
             gate: DashboardGate(key: key), cluster: connection, name: try contextName(), losses: losses)
         let (server, boundPort) = try await Self.listen(port.map { [$0] } ?? [defaultPort, 0], service)

@@ -73,13 +73,13 @@ package enum WorkerPrerequisites {
                 prerequisite.isInstalled
                     ? Finding(prerequisite.subject)
                     : Finding(
-                        prerequisite.subject, "missing", remedy: PackageAdvice.install([prerequisite.debianPackage])))
+                        missing: prerequisite.subject, remedy: PackageAdvice.install([prerequisite.debianPackage])))
         }
         let filesystems = Files.exists("/proc/filesystems") ? try Files.text("/proc/filesystems") : ""
         findings.append(
             filesystems.contains("overlay")
                 ? Finding("overlay file system")
-                : Finding("overlay file system", "missing", remedy: "modprobe overlay"))
+                : Finding(missing: "overlay file system", remedy: "modprobe overlay"))
         let lack = try CgroupControllers().lack
         findings.append(lack.map { Finding("cgroups", $0.trouble, remedy: $0.remedy) } ?? Finding("cgroups"))
         return findings

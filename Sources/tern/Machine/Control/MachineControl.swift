@@ -104,6 +104,7 @@ package struct MachineControl: HTTPService {
             "start": .string(start), "drills": .bool(allowsDrills), "program": .string(program),
             "libraries": .array(libraries.map { .string($0) }), "orders": true
         ]
+        facts["build"] = JSON(ProgramBuild.metricLabels(of: .current))
         facts["reboot"] = try RebootSwitch.facts(as: orders.role)
         facts["failure"] = Self.failure.withLock { $0 }.map { .string($0) }
         if request.query("installed") != nil {

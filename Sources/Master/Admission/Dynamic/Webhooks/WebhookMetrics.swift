@@ -22,6 +22,11 @@ package struct WebhookMetrics: Sendable {
             buckets: [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10, 25])
     }
 
+    /// How often each webhook whose last refusal is later than `time` has refused in a row.
+    package func refusals(since time: Double) -> [String: Double] {
+        lastRefusal.values.filter { $0.value > time }.reduce(into: [:]) { $0[$1.key.joined()] = refusals.value($1.key) }
+    }
+
     func record(_ call: WebhookCall, _ result: WebhookCallResult, seconds: Double) {
         var isRejected = true
         if case .review(let review, _) = result { isRejected = review["response", "allowed"] != true }

@@ -1,17 +1,16 @@
-// A master's own view of the replicated store as JSON: the answer to `/tern/status`, and one row of the dashboard. No
-// I/O.
+// A master's own view of the replicated store as JSON: the first part of its answer to `/tern/status`. No I/O.
 import API
 import KVCore
 import KVReplica
 import Raft
 
-package enum MasterStatus {
-    package static func json(_ status: ReplicaStatus) -> JSON {
+enum MasterStatus {
+    static func json(_ status: ReplicaStatus) -> JSON {
         let members: [JSON] = status.members.map {
             [
                 "id": .string(String($0.id.rawValue, radix: 16)), "name": .string($0.name),
                 "address": .string("\($0.host.bracketed):\($0.port)"),
-                "role": .string($0.role.rawValue), "isLeader": .bool($0.isLeader)
+                "role": .string($0.role.rawValue), "isLeader": .bool($0.isLeader), "isWitness": .bool($0.isWitness)
             ]
         }
         let transfers: [JSON] = status.transfers.map { transfer in

@@ -5,7 +5,6 @@ import API
 import Health
 import KVCore
 import KVReplica
-import LeaderWork
 import NIOCore
 import NetHTTP
 import Objects
@@ -18,12 +17,14 @@ package struct TurnDesk: Sendable {
     private static let attemptsMax: Int = 5
 
     private let replica: Replica
-    private let peers: MasterPeers
+    private let surveyor: MasterSurveyor
 
-    package init(_ replica: Replica, _ peers: MasterPeers) { (self.replica, self.peers) = (replica, peers) }
+    package init(_ replica: Replica, _ surveyor: MasterSurveyor) { (self.replica, self.surveyor) = (replica, surveyor) }
+
+    private var peers: MasterPeers { surveyor.peers }
 
     /// A free turn keeps its key, so that its revision never repeats.
-    static func stored(in replica: Replica) -> (turn: Turn?, revision: Revision) {
+    package static func stored(in replica: Replica) -> (turn: Turn?, revision: Revision) {
         guard let record = replica.view().get(key) else { return (nil, .zero) }
         do {
             let tree = try JSON.parse(record.value)
@@ -39,8 +40,7 @@ package struct TurnDesk: Sendable {
         return stored(in: replica).turn?.excuses(node, now: Timestamp.nowSeconds(), uptime: uptime) == true
     }
 
-    /// `own` gives this master's answer to `/tern/status`.
-    package func answer(_ request: HTTPRequest, own: @Sendable () -> JSON) async -> (code: Int, body: JSON) {
+    package func answer(_ request: HTTPRequest) async -> (code: Int, body: JSON) {
         do {
             // A parameter that is ignored could make a request do more than its sender wants.
             let known = ["GET": "machine", "DELETE": "id"][request.method]
@@ -48,11 +48,11 @@ package struct TurnDesk: Sendable {
                 throw Status.badRequest("\(request.method) takes no parameter '\(other.name.prefix(100))'")
             }
             switch request.method {
-            case "GET": return try await tell(mayGo: request.query("machine"), own)
+            case "GET": return try await tell(mayGo: request.query("machine"))
             case "POST":
                 let tree = try JSON.parse(Array(request.body.readableBytesView))
                 return try await grant(
-                    try TurnRequest(tree, newID: String(UInt64.random(in: 0 ... .max), radix: 16)), own)
+                    try TurnRequest(tree, newID: String(UInt64.random(in: 0 ... .max), radix: 16)))
             case "DELETE": return try await release(request.query("id"))
             default: throw Status.methodNotAllowed()
             }
@@ -67,28 +67,28 @@ package struct TurnDesk: Sendable {
         }
     }
 
-    private func tell(mayGo machine: String?, _ own: () -> JSON) async throws -> Answer {
+    private func tell(mayGo machine: String?) async throws -> Answer {
         let (turn, now) = (Self.stored(in: replica).turn, Timestamp.nowSeconds())
         guard let machine else {
             return (200, ["turn": turn?.tree ?? .null, "isOverdue": .bool(turn?.isOverdue(at: now) ?? false)])
         }
-        guard Spare.isReady(own()) else {
+        guard surveyor.own?.isReady == true else {
             throw Status.serviceUnavailable("this master is not ready, so it cannot tell")
         }
         var trial = Turn(id: "question", .work, reason: "a question")
         trial.machine = try name(of: machine)
-        let spare = await spare(without: machine, own)
+        let spare = await spare(without: machine)
         _ = try TurnRequest(trial, .take(over: nil), seconds: 0).granted(
             after: turn, spare: spare, cluster: "", now: now)
         return (200, ["pauses": .bool(spare == .withPause)])
     }
 
-    private func grant(_ asked: TurnRequest, _ own: () -> JSON) async throws -> Answer {
+    private func grant(_ asked: TurnRequest) async throws -> Answer {
         var request = asked
         if request.turn.purpose == .work { request.turn.machine = try request.turn.machine.map(name) }
         for _ in 0..<Self.attemptsMax {
             let (stored, revision) = Self.stored(in: replica)
-            let spare = request.needsLook ? await spare(without: request.turn.machine ?? "", own) : .yes
+            let spare = request.needsLook ? await spare(without: request.turn.machine ?? "") : .yes
             let turn = try request.granted(
                 after: stored, spare: spare, cluster: "\(replica.configuration.clusterID)", now: Timestamp.nowSeconds())
             if try await write(turn.tree, after: revision) {
@@ -139,17 +139,8 @@ package struct TurnDesk: Sendable {
         return MachineNames(machine, masters: masters, nodes: nodes)?.master
     }
 
-    private func spare(without name: String, _ own: () -> JSON) async -> Spare {
-        let machine = master(on: name) ?? name
-        var statuses = await peers.query("/tern/status?\(HealthWatch.roundParameter)=1", timeout: .milliseconds(2500))
-        let status = replica.status
-        statuses[status.name] = own()
-        let voters = status.members.filter { $0.role == .voter }
-        let readiness = voters.filter { !$0.isWitness }.map { member in
-            (member.name, Spare.isReady(statuses[member.name]) && statuses[member.name]?["name"]?.string == member.name)
-        }
-        return Spare(
-            without: machine, voters: Dictionary(readiness) { $0 && $1 }, witnessCount: voters.count(where: \.isWitness)
-        )
+    private func spare(without name: String) async -> Quorum.Spare {
+        await surveyor.survey(age: .zero, timeout: MasterSurveyor.patience).quorum.spare(
+            without: master(on: name) ?? name)
     }
 }

@@ -3,29 +3,44 @@
 import API
 import Health
 import KVCore
+import KVReplica
 import NetHTTP
 import Objects
+import Synchronization
 
-struct NodeConditions: Sendable {
+/// The one copy of `NodeConditions` on a master. Whoever reads it brings it up to date.
+package final class NodeWatch: Sendable {
+    private let replica: Replica
+    private let conditions: Mutex<NodeConditions> = Mutex(NodeConditions())
+
+    package init(_ replica: Replica) { self.replica = replica }
+
+    package var current: NodeConditions {
+        conditions.withLock { conditions in
+            conditions.update(from: replica.view())
+            return conditions
+        }
+    }
+}
+
+package struct NodeConditions: Sendable {
     private static let prefix: String = StoreKey.prefix(.nodes)
     private static let range: KeyRange = .prefix(Key(prefix))
 
     private var revision: Revision = .zero
     private var keys: Set<Key> = []
-    private var troubled: [Key: NodeEvidence] = [:]
+    package private(set) var troubled: [Key: NodeEvidence] = [:]
     /// Where Tern's ready workers listen, by name. Other nodes may be simulated, and stock kubelets would log each trial.
-    private(set) var kubelets: [String: HTTPEndpoint] = [:]
+    package private(set) var kubelets: [String: HTTPEndpoint] = [:]
 
-    /// Returns whether the evidence has changed.
-    @discardableResult mutating func update(from view: KVView) -> Bool {
-        guard view.revision != revision else { return false }
-        let before: [Key: NodeEvidence] = troubled
+    mutating func update(from view: KVView) {
+        guard view.revision != revision else { return }
         // The state was replaced.
         if view.revision < revision { self = NodeConditions() }
         let last: Revision = revision
         view.forEach(Self.range, modifiedAfter: last) { record($0) }
         revision = view.revision
-        guard view.count(Self.range) != keys.count else { return troubled != before }
+        guard view.count(Self.range) != keys.count else { return }
         var remaining: Set<Key> = []
         view.forEach(Self.range) { (node: KeyValue) -> Bool in
             remaining.insert(node.key)
@@ -33,7 +48,6 @@ struct NodeConditions: Sendable {
         }
         (keys, troubled) = (remaining, troubled.filter { remaining.contains($0.key) })
         kubelets = kubelets.filter { remaining.contains(Key(Self.prefix + $0.key)) }
-        return true
     }
 
     /// A Node that cannot be read counts as one that has not reported.
@@ -57,9 +71,9 @@ struct NodeConditions: Sendable {
     }
 
     /// The ready workers that run pods.
-    var occupied: [String] { kubelets.keys.filter { troubled[Key(Self.prefix + $0)]?.isVacant != true } }
+    package var occupied: [String] { kubelets.keys.filter { troubled[Key(Self.prefix + $0)]?.isVacant != true } }
 
-    func evidence(age: Duration) -> NodesEvidence {
+    package func evidence(age: Duration) -> NodesEvidence {
         NodesEvidence(count: keys.count, troubled: troubled.values.sorted { $0.name < $1.name }, age: age)
     }
 }
