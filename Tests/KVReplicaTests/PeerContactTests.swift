@@ -130,28 +130,21 @@ private final class MuteMember: Sendable {
         await cluster.end()
     }
 
-    @Test func `a silent link is made again, unless its peer is of a build without keep-alives`() async throws {
+    @Test func `a silent link is made again`() async throws {
         let cluster = Cluster(3, isSteady: true)
         try await cluster.startAll()
         let first = try #require(cluster[PeerID(1)])
-        // Otherwise the third member would dial the stand-in of the second one too.
-        await cluster.halt(PeerID(3))
-        let (earlier, silent) = (MuteMember(), MuteMember())
-        let kept = try await earlier.replace(cluster.addresses[1], in: cluster, frames: [])
-        // The first release knows this message too.
-        let keepAlive = PeerMessage.proposeRefused([]).encode()
-        let closed = try await silent.replace(cluster.addresses[2], in: cluster, frames: [keepAlive])
+        let silent = MuteMember()
+        // Otherwise the second member would dial the stand-in of the third one too.
+        await cluster.halt(PeerID(2))
+        let closed = try await silent.replace(cluster.addresses[2], in: cluster, frames: [])
         try await eventually("both connections are given up") {
             !closed.isActive && silent.accepted.load(ordering: .relaxed) >= 2
         }
-        try await eventually("only the silent peer is lost") {
-            first.metrics.peers.map(\.metrics.contact) == [.connected, .silent]
-                && first.metrics.peers.map(\.metrics.isLinked) == [true, false]
+        try await eventually("the silent peer is lost") {
+            first.metrics.peer(PeerID(3)).map { $0.contact == .silent && !$0.isLinked } == true
         }
-        let dialled = earlier.accepted.load(ordering: .relaxed)
-        #expect(kept.isActive && dialled == 1)
         await cluster.end()
-        earlier.end()
         silent.end()
     }
 }

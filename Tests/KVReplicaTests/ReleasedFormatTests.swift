@@ -69,12 +69,9 @@ enum Released {
     @Test func `recorded messages of released members are read, and encoded to the same bytes`() throws {
         let recorded = try Released.bytes("recorded.txt")
         #expect(recorded.count > 10)
-        for (name, bytes) in recorded {
-            if name == "inquiry" {
-                #expect(try PeerInquiry(question: bytes).encode() == bytes)
-            } else {
-                #expect(try PeerMessage(decoding: bytes).encode() == bytes, "\(name)")
-            }
+        // The inquiry was a question to a running member. No disk holds one, and no supported release needs an answer.
+        for (name, bytes) in recorded where name != "inquiry" {
+            #expect(try PeerMessage(decoding: bytes).encode() == bytes, "\(name)")
         }
     }
 }

@@ -1,5 +1,5 @@
 // The peer-port request by which a member with an empty disk asks whether it may start, and its responses (see
-// `FoundingDecision`). Older versions refuse it; they are sent the older request, `PeerInquiry`, instead.
+// `FoundingDecision`).
 import KVCore
 import NIOCore
 import Raft
@@ -88,13 +88,7 @@ extension PeerFounding {
     func ask(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> FoundingAnswer {
-        let bytes: [UInt8]
-        do {
-            bytes = try await PeerLookup.ask(
-                encode(), host: host, port: port, tls: tls, group: group, seconds: seconds)
-        } catch PeerProtocolError.refusedToAnswer {
-            return try await askLegacyPeer(host: host, port: port, tls: tls, group: group, seconds: seconds)
-        }
+        let bytes = try await PeerLookup.ask(encode(), host: host, port: port, tls: tls, group: group, seconds: seconds)
         switch try PeerFoundingAnswer(decoding: bytes) {
         case .answer(.cannotTell): throw PeerProtocolError.rejected("the member cannot answer yet")
         case .answer(let answer): return answer
@@ -103,22 +97,5 @@ extension PeerFounding {
                 "it has data of another cluster (\(String(cluster, radix: 16))): remove this member there and add it "
                     + "anew, or correct --initial-cluster")
         }
-    }
-
-    /// Falls back to `PeerInquiry` for a peer that closed the connection on `PeerFounding`. First checks that the peer
-    /// really is an older version, because a current peer may merely have exited before responding. A current peer's
-    /// answer to `PeerInquiry` must not be used: that answer would not reveal that the peer has data.
-    private func askLegacyPeer(
-        host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
-    ) async throws -> FoundingAnswer {
-        func hasTakenPart(_ member: PeerID) async throws -> Bool {
-            try await PeerInquiry(cluster: cluster, member: member).ask(
-                host: host, port: port, tls: tls, group: group, seconds: seconds)
-        }
-        // Only a current version answers true for this ID.
-        if try await hasTakenPart(PeerInquiry.versionProbeID) { throw PeerProtocolError.refusedToAnswer }
-        if try await hasTakenPart(question.member) { return .tookPart }
-        // An older version has no directory ID, so 0 stands in for it.
-        return question.joins ? .isUnknown : .nothing(directory: 0)
     }
 }

@@ -234,11 +234,9 @@ final class PeerLink: @unchecked Sendable {
     }
 
     /// Sends a keep-alive and judges the link. Returns true if the peer has been silent for so long that its
-    /// connections are made again. `isExcused`: the peer is of a build that sends no keep-alives, so it is enough that
-    /// its machine acknowledges ours.
-    func tick(isExcused: Bool) -> Bool {
+    /// connections are made again.
+    func tick() -> Bool {
         let isOpen: Bool = channel != nil && Clock.milliseconds() - connectedAt > Self.shortLifeMilliseconds
-        if isExcused, isOpen { contact.hear() }
         if let counters { contact.count(counters) }
         let mustRedial: Bool = contact.tick(isOpen: isOpen)
         publishContact()

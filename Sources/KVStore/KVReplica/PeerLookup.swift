@@ -1,6 +1,5 @@
 // Peer-port requests from members that are not yet part of the cluster. With `PeerLookup` a joining member finds the
-// cluster's ID and its own, by its address. With `PeerInquiry` a member with an empty disk asks whether it has taken
-// part before.
+// cluster's ID and its own, by its address.
 import KVCore
 import Logging
 import NIOCore
@@ -63,7 +62,7 @@ package struct PeerDirectory: Hashable, Sendable {
         var writer = ByteWriter()
         writer.put(fixed: cluster)
         writer.put(list: members) { $0.put($1) }
-        // The witness comes last and is omitted if there is none, as in the format of older Tern versions.
+        // The witness comes last and is omitted if there is none.
         if let witness { writer.put(fixed: witness.rawValue) }
         return writer.bytes
     }
@@ -74,56 +73,6 @@ package struct PeerDirectory: Hashable, Sendable {
         members = try reader.list { (r: inout ByteReader) throws(DecodeError) in try r.member() }
         witness = reader.isAtEnd ? nil : PeerID(try reader.fixed())
         guard reader.isAtEnd else { throw DecodeError() }
-    }
-}
-
-/// Asks whether a member has ever voted or stored an entry. If so, and its disk is now empty, the member must not vote
-/// again.
-package struct PeerInquiry: Hashable {
-    private static let magic: UInt64 = 0x7465_726e_6b76_1002
-    /// A sentinel ID that probes the peer's version. Peers that support `PeerFounding` answer `true` for it.
-    static let versionProbeID = PeerID(.max)
-    var cluster: UInt64
-    var member: PeerID
-
-    init(cluster: UInt64, member: PeerID) {
-        self.cluster = cluster
-        self.member = member
-    }
-
-    static func isRequest(_ bytes: [UInt8]) -> Bool { PeerLookup.frameStarts(bytes, with: magic) }
-
-    package init(question bytes: [UInt8]) throws(DecodeError) {
-        var reader = ByteReader(bytes)
-        guard try reader.fixed() == Self.magic, try reader.fixed() == PeerProtocol.version else { throw DecodeError() }
-        cluster = try reader.fixed()
-        member = PeerID(try reader.fixed())
-        guard reader.isAtEnd else { throw DecodeError() }
-    }
-
-    package func encode() -> [UInt8] {
-        var writer = ByteWriter()
-        for word in [Self.magic, PeerProtocol.version, cluster, member.rawValue] { writer.put(fixed: word) }
-        return writer.bytes
-    }
-
-    /// Encodes the response.
-    static func answer(_ tookPart: Bool) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.put(fixed: tookPart ? 1 : 0)
-        return writer.bytes
-    }
-
-    /// Asks one peer; throws when it does not answer in time or refuses.
-    func ask(
-        host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
-    ) async throws -> Bool {
-        let bytes = try await PeerLookup.ask(
-            encode(), host: host, port: port, tls: tls, group: group, seconds: seconds)
-        var reader = ByteReader(bytes)
-        let answer = try reader.fixed()
-        guard answer <= 1, reader.isAtEnd else { throw DecodeError() }
-        return answer == 1
     }
 }
 

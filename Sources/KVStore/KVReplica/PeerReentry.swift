@@ -33,8 +33,7 @@ package struct PeerReentry: Hashable {
         return writer.bytes
     }
 
-    /// Sends the request to one member, which may need some seconds to commit the change. Older Tern versions refuse
-    /// it.
+    /// Sends the request to one member, which may need some seconds to commit the change.
     package func ask(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64 = 40
     ) async throws -> PeerReentryAnswer {

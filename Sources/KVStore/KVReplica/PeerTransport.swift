@@ -26,8 +26,6 @@ struct PeerTransportEvents {
     var connectionLost: (PeerID) -> Void
     /// Returns all known members, for a member that is joining.
     var directory: () -> PeerDirectory
-    /// Whether a member has voted or stored an entry, as far as known here; nil if that is not known yet.
-    var tookPart: (PeerID) -> Bool?
     /// Answers a member with an empty disk.
     var founding: (PeerFounding, @escaping @Sendable (PeerFoundingAnswer) -> Void) -> Void
     /// A member that lost its disk asks for a new ID.
@@ -125,10 +123,8 @@ final class PeerTransport: @unchecked Sendable {
             link.isAddressTaken = links.values.contains {
                 $0 !== link && $0.isAccepted && $0.hasSameAddress(as: link.member)
             }
-            let own: [ObjectIdentifier: InboundPeer] = sessions.filter { $0.value.sender == id }
-            let isExcused: Bool = !own.isEmpty && !own.values.contains { $0.sendsKeepAlives }
-            guard link.tick(isExcused: isExcused && !configuration.cut.isActive) else { continue }
-            for key in own.keys { inbound[key]?.close(promise: nil) }
+            guard link.tick() else { continue }
+            for (key, session) in sessions where session.sender == id { inbound[key]?.close(promise: nil) }
         }
     }
 
@@ -181,24 +177,6 @@ final class PeerTransport: @unchecked Sendable {
         channel.writeAndFlush(PeerLookup.frame(events.directory().encode())).whenComplete { _ in
             channel.close(promise: nil)
         }
-    }
-
-    /// Tells a peer with an empty disk whether it has taken part before. Older versions of Tern ask this way, and newer
-    /// ones with `PeerFounding`.
-    private func answer(_ inquiry: PeerInquiry, _ channel: any Channel) throws {
-        guard inquiry.cluster == configuration.clusterID else {
-            throw PeerProtocolError.rejected("a member of another cluster asks about itself")
-        }
-        guard !configuration.raft.isWitness else {
-            throw PeerProtocolError.rejected("a witness does not know which members took part")
-        }
-        // The answer true for the probe ID tells the requester that this member supports `PeerFounding`.
-        let isVersionProbe = inquiry.member == PeerInquiry.versionProbeID
-        guard let tookPart = isVersionProbe ? true : events.tookPart(inquiry.member) else {
-            throw PeerProtocolError.rejected("the member list is not read yet: ask again")
-        }
-        let answer = PeerInquiry.answer(tookPart)
-        channel.writeAndFlush(PeerLookup.frame(answer)).whenComplete { _ in channel.close(promise: nil) }
     }
 
     private func answer(_ inquiry: PeerFounding, _ channel: any Channel) {
@@ -285,12 +263,7 @@ final class PeerTransport: @unchecked Sendable {
     /// Handles one inbound frame. The first one is a hello or a one-off request; later ones are peer messages.
     private func received(_ bytes: [UInt8], _ session: InboundPeer, _ channel: any Channel) throws {
         if let sender = session.sender {
-            let isKeepAlive: Bool = bytes == PeerProtocol.keepAlive
-            // A dead connection of the peer's earlier build must not excuse its silence later.
-            if isKeepAlive, !session.sendsKeepAlives {
-                for other in sessions.values where other.sender == sender { other.sendsKeepAlives = true }
-            }
-            let isIdle: Bool = isKeepAlive || PeerProtocol.isFiller(bytes)
+            let isIdle: Bool = bytes == PeerProtocol.keepAlive || PeerProtocol.isFiller(bytes)
             let message: PeerMessage? = isIdle ? nil : try session.inbox.add(bytes)
             if configuration.cut.isActive { return }
             // Traffic is counted only once the sender is known as a member.
@@ -302,7 +275,6 @@ final class PeerTransport: @unchecked Sendable {
         }
         try session.checkCertificate()
         if PeerLookup.isRequest(bytes) { return try answer(bytes, channel) }
-        if PeerInquiry.isRequest(bytes) { return try answer(PeerInquiry(question: bytes), channel) }
         if PeerFounding.isRequest(bytes) { return answer(try PeerFounding(question: bytes), channel) }
         if PeerReentry.isRequest(bytes) { return try answer(PeerReentry(question: bytes), channel) }
         let hello = try PeerHello(decoding: bytes)
@@ -333,8 +305,6 @@ private final class InboundPeer {
     var sender: PeerID?
     var peerMetrics: PeerMetrics?
     var inbox: PeerInbox = PeerInbox()
-    /// False for a peer of an earlier build, which sends nothing on an idle link.
-    var sendsKeepAlives = false
     /// Called for the first frame; throws when the certificate is not a member's.
     var checkCertificate: () throws -> Void = {}
     /// Called once, when the hello was accepted.

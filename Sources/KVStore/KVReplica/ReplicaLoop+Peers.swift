@@ -33,7 +33,6 @@ extension ReplicaLoop {
                 return PeerDirectory(
                     cluster: configuration.clusterID, members: members, witness: core.raft.configuration.witness)
             },
-            tookPart: { [self] peer in core.tookPart(peer) },
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
             reentry: { [self] reentryRequest, reply in
                 guard let readmit = readmission.withLock({ $0 }) else {
