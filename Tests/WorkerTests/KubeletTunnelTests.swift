@@ -50,7 +50,7 @@ struct KubeletTunnelTests {
             return KubeletService.isMaster(request)
         }
         #expect(try isMaster("kube-apiserver-kubelet-client", []))
-        // Masters of the first release.
+        // Masters of `41be169d` may use this form.
         #expect(try isMaster("kube-apiserver-kubelet-client", ["system:masters"]))
         #expect(try !isMaster("system:node:w1", ["system:nodes"]))
         #expect(try !isMaster("admin", ["system:masters"]))

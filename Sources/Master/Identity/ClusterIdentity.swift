@@ -79,12 +79,6 @@ package struct ClusterIdentity: Sendable {
         try masterClientCertificate(Authenticator.kubeletClientName)
     }
 
-    /// A legacy form of `kubeletClientCertificate`, with the administrators' group, which old kubelets require for
-    /// tunnels. Masters ignore the group in it (`Authenticator`).
-    package func legacyKubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
-        try masterClientCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
-    }
-
     /// The client certificate with which the controllers call their own master, to access aggregated APIs.
     package func controllerCertificate() throws(PKIError) -> IssuedCertificate {
         try masterClientCertificate("system:kube-controller-manager")
@@ -95,11 +89,8 @@ package struct ClusterIdentity: Sendable {
         try masterClientCertificate(Bootstrap.masterName)
     }
 
-    private func masterClientCertificate(
-        _ name: String, organizations: [String] = []
-    ) throws(PKIError) -> IssuedCertificate {
-        try Self.issue(
-            CertificateSpec(commonName: name, organizations: organizations, usages: [.client]), by: clusterCA)
+    private func masterClientCertificate(_ name: String) throws(PKIError) -> IssuedCertificate {
+        try Self.issue(CertificateSpec(commonName: name, usages: [.client]), by: clusterCA)
     }
 
     /// The certificate with which a master passes requests on to aggregated servers.

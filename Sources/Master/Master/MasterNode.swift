@@ -384,7 +384,6 @@ package final class MasterNode: Sendable {
                 HTTPEndpoint(host: $0.host, port: port, isSecure: true)
             }
         }
-        settings.kubelet?.legacyTLS = try clientTLS(identity, try identity.legacyKubeletClientCertificate())
         settings.frontProxy = try TLSIdentity(try identity.frontProxyCertificate())
         return settings
     }

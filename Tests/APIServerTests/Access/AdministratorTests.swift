@@ -22,16 +22,4 @@ import Testing
         #expect(gone?.isNotFound == true)
         await server.stop()
     }
-
-    @Test func `a kubelet of the first release gets the certificate that it expects`() throws {
-        var access = KubeletAccess(tls: try ClientTLS(trustRootsPEM: nil))
-        let former = try ClientTLS(trustRootsPEM: nil)
-        access.legacyTLS = former
-        #expect(access.tunnelTLS(["metadata": ["name": "w1"]]) === former)
-        var node: JSON = ["metadata": ["annotations": [NodeKeys.annotation: "tokens="]]]
-        node["status", "nodeInfo", "kubeletVersion"] = .string(APIServerConfiguration(name: "m1").gitVersion)
-        #expect(access.tunnelTLS(node) === access.tls)
-        node["status", "nodeInfo", "kubeletVersion"] = "v1.36.0+tern.1"
-        #expect(access.tunnelTLS(node) === former, "the node went back to the earlier release")
-    }
 }

@@ -86,11 +86,11 @@ struct ClusterServices: ServiceResolver {
         guard let kubelets, let node = Self.node(of: backend, reader), !node.isStockNode,
             let kubelet = kubelets.endpoint(of: node)
         else { return [HTTPRoute(host: backend.address, port: backend.port)] }
-        // A firewall that was set up for an earlier release passes only the kubelet's port.
+        // The kubelet's port serves while the node proxy's is blocked or not bound.
         let hasProxy =
             WorkerTrait.declared(by: node).contains(.hasNodeProxy)
             && !kubelets.isForeign(kubelet.host, WorkerTrait.tunnelPort)
-        let tls = kubelets.tunnelTLS(node)
+        let tls = kubelets.tls
         return ((hasProxy ? [WorkerTrait.tunnelPort] : []) + [kubelet.port]).map { port in
             HTTPRoute(
                 host: backend.address, port: backend.port, relay: HTTPRelay(host: kubelet.host, port: port, tls: tls))

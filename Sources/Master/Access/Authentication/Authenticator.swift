@@ -53,8 +53,8 @@ package final class Authenticator: Sendable {
     }
 
     /// Maps a client certificate to a user. A master's kubelet-client certificate never grants administrator rights
-    /// here, so a Node that reports a master's address gains nothing. The legacy form of that certificate
-    /// (`KubeletAccess.legacyTLS`) does carry the administrators' group.
+    /// here, so a Node that reports a master's address gains nothing. Masters of `41be169d` have a form of that
+    /// certificate with the administrators' group.
     private static func user(_ certificate: Credentials.Certificate) -> UserInfo {
         var groups = certificate.organizations
         if certificate.commonName == Self.kubeletClientName { groups.removeAll { $0 == "system:masters" } }
