@@ -250,7 +250,7 @@ struct ServiceRulesTests {
             var service = Sample.service(name, ip: "10.96.0.50", ["type": "LoadBalancer"])
             for member in spec.object?.members ?? [] { service["spec", member.key] = member.value }
             service["status"] = ["loadBalancer": ["ingress": [["ip": .string(address), "ipMode": "VIP"]]]]
-            if let named { service["metadata", "annotations"] = [AnnouncedAddress.annotation: .string(named)] }
+            service["status", "conditions"] = named.map { [["type": "tern.local/Announced", "message": .string($0)]] }
             return service
         }
         let local: JSON = ["externalTrafficPolicy": "Local"]

@@ -116,8 +116,8 @@ struct ServiceTrafficTests {
     @Test func `a port that a load balancer does not have is refused at its announced address`() throws {
         let server = try node.serve(.pod("10.244.1.2"), "0.0.0.0", 8080, as: "a")
         var service = Sample.service("web", ip: "10.96.0.50", ["type": "LoadBalancer"])
-        service["metadata", "annotations"] = [AnnouncedAddress.annotation: "192.0.2.8"]
         service["status"] = ["loadBalancer": ["ingress": [["ip": "192.0.2.8", "ipMode": "VIP"]]]]
+        service["status", "conditions"] = [["type": "tern.local/Announced", "message": "192.0.2.8"]]
         try apply([service], [Sample.slice("web", [Sample.endpoint("10.244.1.2")])])
         #expect(try node.ask(.outside, "192.0.2.8", 80)?.hasPrefix("a") == true)
         let code = try node.inside(.outside) {

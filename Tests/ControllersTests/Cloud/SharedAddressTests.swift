@@ -57,26 +57,15 @@ struct SharedAddressTests {
         #expect(sharing.kept(by: "default/a", among: taken) == [])
     }
 
-    @Test func `a Service has the annotation only while a worker of an earlier release needs it`() throws {
-        func node(_ features: JSON) -> NodeView {
-            NodeView(["status": ["nodeInfo": ["kubeletVersion": "v1.36.0+tern.2"], "declaredFeatures": features]])
-        }
-        let (new, old) = (node(["Tern/ReadsAnnouncedCondition"]), node([]))
+    @Test func `a stored Service with the annotation gets the condition in its place`() {
         var stored = service("a", port: 80, key: nil)
-        func settle(_ nodes: [NodeView]) {
-            for change in CloudPlan.assign(stored, ["192.0.2.1"], Announcement(isByWorkers: true, nodes: nodes), now: 0)
-            {
-                guard case .update(_, let written, let subresource) = change else { continue }
-                let part: String = subresource ?? "metadata"
-                stored[part] = written[part]
-            }
-            #expect(AnnouncedAddress.all(of: stored) == ["192.0.2.1"])
+        stored["metadata", "annotations"] = [AnnouncedAddress.annotation: "192.0.2.1"]
+        stored["status"] = ["loadBalancer": ["ingress": [["ip": "192.0.2.1", "ipMode": "VIP"]]]]
+        for change in CloudPlan.assign(stored, ["192.0.2.1"], .inStatus, now: 0) {
+            guard case .update(_, let written, let subresource) = change else { continue }
+            let part: String = subresource ?? "metadata"
+            stored[part] = written[part]
         }
-        settle([new])
-        #expect(stored.annotations.isEmpty)
-        settle([new, old])
-        #expect(stored.annotations[AnnouncedAddress.annotation] == "192.0.2.1")
-        settle([new, new])
-        #expect(stored.annotations.isEmpty)
+        #expect(AnnouncedAddress.all(of: stored) == ["192.0.2.1"] && stored.annotations.isEmpty)
     }
 }

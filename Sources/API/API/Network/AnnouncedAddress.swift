@@ -4,7 +4,7 @@
 package enum AnnouncedAddress {
     /// The type of the condition whose message lists the addresses, separated by commas.
     package static let conditionType: String = "tern.local/Announced"
-    /// The annotation with the same list. Masters and workers of earlier releases know only this.
+    /// Services that builds before `41be169d` stored have the list in this annotation. The masters remove it.
     package static let annotation = "tern.local/announced-addresses"
 
     /// The list for these addresses.
@@ -15,12 +15,10 @@ package enum AnnouncedAddress {
         service["status", "conditions"]?.elements.first { $0["type"]?.string == conditionType }?["message"]?.string
     }
 
-    /// The addresses that are both listed and in the status. A list alone is not trusted, because any user who may edit
-    /// the Service can write the annotation.
+    /// The addresses that are both listed and in the status.
     package static func all(of service: JSON) -> [String] {
         guard service["spec", "type"] == "LoadBalancer" else { return [] }
-        let texts: [String] = [textInStatus(of: service), service.annotations[annotation]].compactMap(\.self)
-        let listed = Set(texts.flatMap { $0.split(separator: ",").map(String.init) })
+        let listed = Set((textInStatus(of: service) ?? "").split(separator: ",").map(String.init))
         return (service["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { entry in
             // Traffic for a `Proxy` address must go through an external load balancer.
             guard entry["ipMode"]?.string != "Proxy", let address = entry["ip"]?.string else { return nil }

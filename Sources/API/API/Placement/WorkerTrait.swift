@@ -4,7 +4,7 @@
 package enum WorkerTrait: String, Sendable, CaseIterable {
     /// The worker leaves Services to another program (`--no-proxy`).
     case hasForeignProxy = "Tern/ForeignProxy"
-    /// The worker finds the addresses to announce in the status of a Service.
+    /// The worker finds the addresses to announce in the status of a Service. Only masters of `41be169d` ask.
     case readsAnnouncedCondition = "Tern/ReadsAnnouncedCondition"
     /// A process that outlives the worker opens tunnels to pods on `tunnelPort`.
     case hasNodeProxy = "Tern/NodeProxy"

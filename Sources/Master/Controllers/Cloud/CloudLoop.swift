@@ -65,7 +65,7 @@ private struct CloudRound {
         let seen = Dictionary(services.map { ($0.key, CloudPlan.addresses(of: $0)) }, uniquingKeysWith: { $1 })
         var taken = CloudPlan.taken(seen: seen, given: assigned.withLock { $0 })
         let (names, sharing) = (nodes.map(\.name), AddressSharing(services))
-        let announcement = Announcement(isByWorkers: provider.isAnnouncedByWorkers, nodes: nodes)
+        let announcement: Announcement = provider.isAnnouncedByWorkers ? .inStatus : .unneeded
         for service in services { total.merge(await syncLoadBalancer(service, names, sharing, announcement, &taken)) }
         assigned.withLock { $0 = taken }
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }

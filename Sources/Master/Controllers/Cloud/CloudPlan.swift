@@ -61,8 +61,7 @@ package enum CloudPlan {
     /// Whether two versions of a Node are equal in all fields that matter to the cloud provider.
     static func isSame(_ old: NodeView, _ new: NodeView) -> Bool {
         old.labels == new.labels && old.taints == new.taints && old.unschedulable == new.unschedulable
-            && old.podCIDRs == new.podCIDRs && old.providerID == new.providerID && old.traits == new.traits
-            && old.kubeletVersion == new.kubeletVersion
+            && old.podCIDRs == new.podCIDRs && old.providerID == new.providerID
     }
 
     /// Whether a Service is of type LoadBalancer, or has a finalizer and so may still have a load balancer to delete.
@@ -97,7 +96,9 @@ package enum CloudPlan {
         if !service.finalizers.contains(finalizer) {
             assigned["metadata", "finalizers"] = .array((service.finalizers + [finalizer]).map(JSON.string))
         }
-        announcement.annotate(&assigned, addresses)
+        if service.annotations[AnnouncedAddress.annotation] != nil {
+            assigned.setValue(nil, at: ["metadata", "annotations", AnnouncedAddress.annotation])
+        }
         let metadataUpdate: [Change] = assigned == service ? [] : [.update(.services, assigned)]
         announcement.setCondition(of: &assigned, addresses, now: now)
         guard Self.addresses(of: service) != addresses else {
