@@ -59,12 +59,6 @@ struct LocalPolicyTests {
         #expect(node.rules(masters, []).pods == ["10.244.1.2": closed])
     }
 
-    @Test func `the rules of a master of an earlier release go by address`() {
-        let masters = firewall(["10.244.1.2": closed], named: nil)
-        let found = applied(masters, to: [local("a", "10.244.1.2"), local("b", "10.244.1.3")])
-        #expect(found == ["10.244.1.2": closed])
-    }
-
     @Test func `a pod that the masters have not named is closed when a policy selects it`() throws {
         let policy = try #require(PodIsolation(closing))
         let pods = [local("a", "10.244.1.2", labels: ["app": "db"]), local("b", "10.244.1.3", labels: ["app": "web"])]
@@ -101,7 +95,7 @@ struct LocalPolicyTests {
         #expect(node.rules(masters, []).pods.isEmpty)
     }
 
-    @Test func `a node of an earlier release reads a list with names as before`() throws {
+    @Test func `the ConfigMap has the rules by address and by name`() throws {
         let masters = firewall(["10.244.1.2": closed], named: ["a": closed, "b": closed])
         let text = try #require(masters.data["firewall.json"]?.string)
         let pods = try JSON.parse(Array(text.utf8))["pods"]?.elements ?? []

@@ -98,7 +98,7 @@ package struct MachineWatch: Sendable {
                 tasks.addTask {
                     do throws(StatusError) { try await report(silence) } catch {
                         logger.debug("the leader has not heard of the silent nodes", metadata: ["error": "\(error)"])
-                        // Masters of an earlier release refuse the report, which says nothing against their leader.
+                        // A master in safe mode takes no report, which says nothing against its leader.
                         guard [403, 404].contains(error.code) else { return }
                     }
                     leader.hasAnswered.store(true, ordering: .relaxed)

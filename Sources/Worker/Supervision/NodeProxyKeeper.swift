@@ -77,13 +77,12 @@ package actor NodeProxyKeeper {
     }
 
     private func launch() throws {
-        let (former, running) = (keeper.holder.pid, NodeProxyProcesses(dataDirectory: configuration.dataDirectory).all)
+        let running = NodeProxyProcesses(dataDirectory: configuration.dataDirectory).all
         for ended in link.files.reporters where !running.contains(ended) { try link.files.remove(of: ended) }
         let child = try keeper.startHolder(configuration.nodeProxyCommand, sockets)
         children.append(child)
         (pid, pulse, copiedLogLines) = (child, NodeProxyPulse(), 0)
-        // A node proxy retires by itself when it sees its successor. The holder of an earlier release does not.
-        if let former, !running.contains(former) { kill(former, SIGKILL) }
+        // A node proxy retires by itself when it sees its successor.
         for oldest in running.dropLast(Self.replacedMax) { kill(oldest, SIGKILL) }
     }
 

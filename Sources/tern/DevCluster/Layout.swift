@@ -120,10 +120,6 @@ package struct Layout {
     var gatewayAddresses: [String] { addresses.hostAddresses(1) }
     /// The gateway's primary address, at which the hosts find their DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
-    /// The load balancer addresses as CIDRs. Earlier releases added local routes for them, which `Switch` removes.
-    let legacyLoadBalancerRanges = [
-        "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
-    ]
     package var apiPort: Int { shape.apiPort }
     package var peerPort: Int { shape.peerPort }
     package var etcdPort: Int { shape.storePort }

@@ -50,7 +50,6 @@ struct Switch {
         for gateway in layout.gatewayAddresses {
             try ip(namespace, [gateway.contains(":") ? "-6" : "-4", "route", "replace", "default", "via", gateway])
         }
-        if host.role == .worker { removeLegacyLoadBalancerRoutes(host) }
     }
 
     /// Adds addresses to a link, without duplicate address detection, which would delay the IPv6 ones for a second.
@@ -60,14 +59,6 @@ struct Switch {
             try ip(
                 namespace,
                 ["addr", "replace", "\(address)/\(prefix)", "dev", link] + (address.contains(":") ? ["nodad"] : []))
-        }
-    }
-
-    /// Removes the local routes for load balancer addresses that earlier releases set. Workers now announce the
-    /// addresses themselves.
-    private func removeLegacyLoadBalancerRoutes(_ host: Host) {
-        for range in layout.legacyLoadBalancerRanges {
-            commandSucceeds(["ip", "-n", layout.namespace(host), "route", "del", "local", range, "dev", "lo"])
         }
     }
 

@@ -29,7 +29,7 @@ struct DeclaredFeatureTests {
         #expect(core.next(now: 5000, using: &chance)?.decision == .bind(node: "w1"))
     }
 
-    @Test func `a worker of an earlier release has all features without declaring them`() {
+    @Test func `a simulated node has all features without declaring them`() {
         var core = SchedulerCore()
         core.apply(node: machine("v1.36.0+tern.2"), now: 0)
         #expect(placement(of: restarting, &core) == "w1")

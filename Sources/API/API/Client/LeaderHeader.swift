@@ -1,5 +1,4 @@
-// The header in responses to `/livez` and `/healthz` that tells load balancers whether a master has a leader. Masters
-// of earlier versions do not send it, so a missing header means that the state is unknown.
+// The header in responses to `/livez` and `/healthz` that tells load balancers whether a master has a leader.
 
 package enum LeaderHeader {
     package static let name = "tern-leader"

@@ -86,7 +86,7 @@ package struct NodeFirewall: Sendable {
         var firewall = fromMasters
         firewall.named = nil
         // The masters' addresses may be out of date. Drop them if the loop below can rebuild every entry.
-        if knowsAllPods && fromMasters.named != nil { firewall.pods = [:] }
+        if knowsAllPods { firewall.pods = [:] }
         for pod in pods.values {
             if let policies, initialPolicies[pod.id] == nil {
                 initialPolicies[pod.id] = policies.filter { $0.selects(pod) }
@@ -94,9 +94,7 @@ package struct NodeFirewall: Sendable {
             // An initial policy stops isolating once it is changed or deleted, or no longer selects the pod.
             let isolating = (initialPolicies[pod.id] ?? []).filter { $0.selects(pod) && policies?.contains($0) == true }
             for address in pod.addresses {
-                // Masters of earlier releases send rules only by address.
-                let received = fromMasters.named.map { $0[pod.id] } ?? fromMasters.pods[address]
-                var rules = received ?? PodFirewall.Pod()
+                var rules = fromMasters.named?[pod.id] ?? PodFirewall.Pod()
                 for policy in isolating { policy.denyByDefault(&rules) }
                 // An unrestricted pod gets no entry.
                 firewall.pods[address] = rules == PodFirewall.Pod() ? nil : rules

@@ -51,11 +51,11 @@ package struct PodFirewall: Sendable, Hashable {
 
     /// The rules of all pods of the node. A `Pod` refers to them by index.
     package var rules: [Rule] = []
-    /// The pods' rules by IP address, as far as the masters know the addresses. Nodes of earlier releases use only
-    /// this.
+    /// The pods' rules by IP address, as far as the masters know the addresses. A node uses them until it knows
+    /// all its pods.
     package var pods: [String: Pod] = [:]
     /// The pods' rules by `NetworkedPod.id`. This includes pods whose address the masters do not know yet, because the
-    /// node assigns it. Nil if a master of an earlier release wrote the ConfigMap.
+    /// node assigns it. Nil in the rules that a node enforces.
     package var named: [String: Pod]?
 
     package init() {}

@@ -7,7 +7,7 @@ package enum DeclaredFeature: String, Sendable, CaseIterable {
     case initContainerResize = "InPlacePodVerticalScalingInitContainers"
     case restartOfAllContainers = "RestartAllContainersOnContainerExits"
 
-    /// The features of a Node. A worker of an earlier release declares none and has them all.
+    /// The features of a Node. A simulated node declares none and has them all.
     package static func declared(by node: JSON) -> Set<DeclaredFeature> {
         guard let names = node["status", "declaredFeatures"]?.array else {
             return node.isStockNode ? [] : Set(allCases)

@@ -45,7 +45,7 @@ package final class KeyFollower: Sendable {
     /// Adopts the keys in `settings`, which come from a master. `dropTokens` drops the tokens that the given key did
     /// not sign, and returns whether there were any.
     package func follow(_ settings: JSON, now: Time, dropTokens: (_ key: String) -> Bool) async {
-        // The cluster's CA certificates as PEM. Masters of the first release do not publish them.
+        // The cluster's CA certificates as PEM.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }
         do {
             try installAuthorities(authorities)

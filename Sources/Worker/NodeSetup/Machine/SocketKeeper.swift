@@ -28,7 +28,7 @@ package struct SocketKeeper: Sendable {
     /// How long a holder that was killed may take to end.
     private static let killWaitMilliseconds = 2000
 
-    /// The node proxy. The workers of `5c295531` and earlier start a `sleep` process in its place.
+    /// The node proxy.
     package let holder: TrackedProcess
     private let logger: Logger
 

@@ -69,9 +69,7 @@ package struct MasterList: Sendable {
 
     private func refresh() async throws {
         let response = try await client.raw("GET", Self.settingsPath)
-        guard response.status != 429, response.status < 500 else { throw WorkerError("status \(response.status)") }
-        // Masters of earlier versions have no such path.
-        guard response.status == 200 else { return }
+        guard response.status == 200 else { throw WorkerError("status \(response.status)") }
         let settings = try JSON.parse(Array(response.body.readableBytesView))
         await onSettings(settings)
         let published = settings["masters"]?.elements.compactMap(\.string) ?? []

@@ -16,7 +16,6 @@ package struct MasterProbe: Sendable {
 
     package init(_ client: HTTPClient) { self.client = client }
 
-    /// Masters of earlier versions name no term.
     package typealias Answer = (health: BackendHealth, term: UInt64?)
 
     package func check(_ backend: Backend, within timeout: TimeAmount) async -> BackendHealth {
@@ -51,7 +50,6 @@ package struct MasterProbe: Sendable {
     package static func health(status: Int, header: (String) -> String?) -> BackendHealth {
         // Only 5xx counts as a failure. A healthy master answers with 4xx while its RBAC roles do not exist yet.
         if status >= 500 { return .failed }
-        // Masters of earlier versions do not send this header, and count as connected.
         if header(LeaderHeader.name) == LeaderHeader.none { return .cutOff }
         // A master that has not joined its cluster yet answers with Retry-After.
         return header("retry-after") == nil ? .healthy : .failed

@@ -127,8 +127,8 @@ package struct PolicyPlan {
     }
 }
 
-/// The key under which a node finds a pod's rules. Rules are listed under both the ID and the address, because workers
-/// of earlier releases look them up by address.
+/// The key under which a node finds a pod's rules. Rules are listed under both the ID and the address, because a
+/// worker that has just started does not know all its pods.
 private enum PodKey: Hashable {
     case address(String)
     case id(String)
