@@ -64,13 +64,13 @@ private final class Command: TurnCounter, RolloutOperation {
         return try masters.state.withLock { try body(&$0) }
     }
 
-    func ask(_ request: TurnRequest) async throws -> (isRecorded: Bool, pauses: Bool) {
+    func ask(_ request: TurnRequest) async throws -> Bool {
         try await step { state in
             let voters = Dictionary(uniqueKeysWithValues: Masters.names.map { ($0, !state.down.contains($0)) })
             let spare = Quorum(voters.map { Quorum.Voter(name: $0, isReady: $1) }).spare(
                 without: request.turn.machine ?? "")
             state.turn = try request.granted(after: state.turn, spare: spare, cluster: "", now: 0)
-            return (true, false)
+            return false
         }
     }
 

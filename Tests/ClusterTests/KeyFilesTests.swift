@@ -94,12 +94,12 @@ struct KeyFilesTests {
             let service = try KeyService(directory: directory)
             var files = try KeyFiles(directory: directory)
             try withIdentity { other in
-                #expect(throws: MasterError.self) { try service.install(KeyFiles(directory: other)) }
+                #expect(throws: MasterError.self) { try service.install(KeyFiles(directory: other), of: .store) }
             }
-            #expect(throws: PKIError.self) { try service.install(KeyFiles([:])) }
+            #expect(throws: PKIError.self) { try service.install(KeyFiles([:]), of: .store) }
             #expect(try KeyFiles(directory: directory) == files)
             try files.prepare(.store)
-            try service.install(files)
+            try service.install(files, of: .store)
             #expect(try KeyFiles(directory: directory) == files)
         }
     }
@@ -114,7 +114,7 @@ struct KeyFilesTests {
             var others = files.contents
             others["encryption.yaml"] = nil
             for sent in [files, KeyFiles(others)] {
-                try service.install(sent)
+                try service.install(sent, of: .store)
                 #expect(try PrivateFile.read("\(directory)/encryption.yaml") == "newer")
             }
         }
@@ -137,7 +137,7 @@ struct KeyFilesTests {
         func node(_ keys: NodeKeys?) -> JSON {
             ["metadata": ["annotations": keys.map { [NodeKeys.annotation: .string($0.text)] } ?? [:]]]
         }
-        #expect(trusting.problem(node(nil))?.contains("earlier version") == true)
+        #expect(trusting.problem(node(nil))?.contains("does not run") == true)
         #expect(trusting.problem(node(NodeKeys(trusted: ["a"], issuers: ["a"]))) != nil)
         #expect(trusting.problem(node(NodeKeys(trusted: ["a", "b"], issuers: ["a"]))) == nil)
         #expect(signing.problem(node(NodeKeys(trusted: ["a", "b"], issuers: ["a"]))) != nil)

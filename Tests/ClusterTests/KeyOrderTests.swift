@@ -72,7 +72,6 @@ struct KeyOrderTests {
         let restarted = try KeyService(directory: directory)
         for files in [old, prepared] {
             #expect(throws: MasterError.self) { try restarted.install(files, of: key) }
-            #expect(throws: MasterError.self) { try restarted.install(files) }
         }
         // An upload for another key brings none of these files along.
         try restarted.install(old, of: .cluster)

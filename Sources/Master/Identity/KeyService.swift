@@ -40,27 +40,26 @@ package struct KeyService: Sendable {
     }
 
     /// Writes the files of `key` into the `pki` directory, even if they have no key in common with this master's: that
-    /// repairs a master with other keys. Without `key`, as earlier builds send them, all files are written, and each
-    /// cluster key must have one in common.
-    package func install(_ files: KeyFiles, of key: ClusterKey? = nil) throws {
+    /// repairs a master with other keys.
+    package func install(_ files: KeyFiles, of key: ClusterKey) throws {
         let facts = try files.facts()
-        for each in key.map({ [.cluster, $0] }) ?? ClusterKey.allCases {
-            guard let new = facts[each], let old = keysInUse[each],
-                new.sharesKey(with: old) || (each == key && each != .cluster)
+        for each in [.cluster, key] {
+            guard let new = facts[each], let old = keysInUse[each], new.sharesKey(with: old) || each != .cluster
             else { throw MasterError("this master trusts no key of the \(each.rawValue) identity that was sent") }
-            if key == nil || each == key, old.supersedes(new) {
+            if each == key, old.supersedes(new) {
                 throw MasterError("this master has replaced a \(each.rawValue) key that was sent")
             }
         }
-        try (key.map { try KeyFiles(directory: directory).taking($0, from: files) } ?? files).write(directory)
+        try KeyFiles(directory: directory).taking(key, from: files).write(directory)
     }
 
     /// Handles a request with new key files and returns the response. The caller restarts the master after it has sent
     /// that response.
     package func handleUpload(_ body: ByteBuffer, of name: String?) -> (status: Int, body: JSON) {
         do {
-            let key = name.flatMap { ClusterKey(rawValue: $0) }
-            if let name, key == nil { throw MasterError("\(name) is no key of the cluster") }
+            guard let key = name.flatMap({ ClusterKey(rawValue: $0) }) else {
+                throw MasterError("'\(name ?? "")' is no key of the cluster")
+            }
             try install(KeyFiles(try JSON.parse(Array(body.readableBytesView)).stringMap), of: key)
             return (200, ["restarts": .bool(restart != nil)])
         } catch { return (400, ["error": .string("\(error)")]) }

@@ -8,7 +8,7 @@ package struct ConfigStanding: Hashable, Sendable {
         case current, differs
         /// It goes back to its former flags unless a command confirms the new ones.
         case onTrial = "on trial"
-        /// It is an earlier build, or nothing would start it again after a failed trial.
+        /// Nothing would start it again after a failed trial.
         case unmanaged
     }
 

@@ -80,11 +80,11 @@ package struct KeyPlan: Sendable {
         let keys = NodeKeys(node)
         switch (key, wanted.stage) {
         case (.cluster, _):
-            guard let keys else { return "its worker is of an earlier version or does not run" }
+            guard let keys else { return "its worker does not run" }
             if !Set(wanted.trusted).isSubset(of: keys.trusted) { return "it does not trust the new authority yet" }
             return keys.issuers == [wanted.signer] ? nil : "it has certificates of the old authority"
         case (.serviceAccounts, .signing):
-            guard let keys else { return "its worker is of an earlier version or does not run" }
+            guard let keys else { return "its worker does not run" }
             return keys.tokens == wanted.signer ? nil : "its pods have tokens of the old key"
         default: return nil
         }

@@ -8,7 +8,7 @@ import System
 
 extension OffsiteBackups {
     private static let stepSecondsMax: Int = 60
-    /// A master that has not begun its trial by then is down, or of an earlier build.
+    /// A master that has not begun its trial by then is down.
     private static let beginSecondsMax: Int = 15
     private static let trialSecondsMax: Int = 600
 
@@ -32,7 +32,7 @@ extension OffsiteBackups {
         }
         guard tally.passed.isEmpty || !tally.silent.isEmpty else { return }
         let names: String = tally.passed.isEmpty ? "any master" : tally.silent.joined(separator: ", ")
-        printError("warning: the settings were not tried on \(names): it is down, or runs an earlier version")
+        printError("warning: the settings were not tried on \(names): it is down")
     }
 
     private func awaitAnswers(to request: OffsiteRequest) async throws -> OffsiteAnswer.Tally {

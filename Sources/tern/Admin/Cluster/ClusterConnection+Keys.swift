@@ -23,8 +23,7 @@ extension ClusterConnection {
             }
             await master.shutdown()
         }
-        // A build without this path replaces no keys.
-        for (index, answer) in answers.enumerated() where answer.status != 404 {
+        for (index, answer) in answers.enumerated() {
             guard answer.status == 200 else {
                 let trouble = "a master does not tell its keys: it answers \(answer.status)"
                 guard index > 0 else { throw CommandFailure(trouble) }

@@ -214,7 +214,7 @@ package struct ConfigRollout {
             }
             if let note = Self.note(standing, member) { printError("warning: \(member.scope): \(note)") }
             guard standing.state == .unmanaged, !new.flags.isEmpty else { continue }
-            let reason = "\(member.scope) takes no flags: it runs an earlier build, or not as the package's service"
+            let reason = "\(member.scope) takes no flags: it does not run as the package's service"
             guard member.role == .worker else { throw CommandFailure(reason) }
             printError("warning: \(reason)")
         }

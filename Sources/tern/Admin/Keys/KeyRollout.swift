@@ -69,10 +69,6 @@ struct KeyRollout {
         let (response, ready) = try await withClient(master) {
             (try await $0.raw("GET", KeyService.path), try await $0.raw("GET", "/readyz"))
         }
-        if response.status == 404 {
-            throw CommandFailure(
-                "\(master.name) runs an earlier version: upgrade all masters first ('tern upgrade plan')")
-        }
         // Treated like a master that does not respond: it may be starting.
         if response.status == 429 || response.status >= 500 {
             throw Status.failure("", "status \(response.status)", code: response.status)

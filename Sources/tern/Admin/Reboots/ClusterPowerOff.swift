@@ -30,7 +30,7 @@ package struct ClusterPowerOff {
         let running = members.filter { !$0.isSilent }
         for member in running {
             guard try await machines.facts(of: member)?["reboot", "powersOff"] == true else {
-                throw CommandFailure("\(member.name) runs an earlier build, or not as the package's service")
+                throw CommandFailure("\(member.name) does not run as the package's service")
             }
             try await machines.requireNoUpgrade(of: member)
         }

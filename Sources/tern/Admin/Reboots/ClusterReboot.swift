@@ -117,9 +117,7 @@ package struct ClusterReboot {
                 continue
             }
             guard let facts else {
-                leftOut.append(
-                    "\(member.name) "
-                        + (member.isSilent ? "is off" : "runs an earlier build, or not as the package's service"))
+                leftOut.append(member.name + (member.isSilent ? " is off" : " does not run as the package's service"))
                 continue
             }
             guard !record.isOnlyIfRequired || facts["isRequired"] == true else { continue }

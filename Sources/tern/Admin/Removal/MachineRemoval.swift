@@ -155,7 +155,7 @@ package struct MachineRemoval {
         let worker: MemberVersion = MemberVersion(node: node)
         do {
             guard try await cluster.send(MachineOrder(kind: .checkErasure), to: worker) != .none else {
-                throw CommandFailure("it runs an earlier build, or a stock kubelet")
+                throw CommandFailure("it runs a stock kubelet")
             }
         } catch {
             throw CommandFailure(

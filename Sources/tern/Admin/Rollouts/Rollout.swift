@@ -9,8 +9,8 @@ import Turns
 
 /// The masters, as far as they keep the turn.
 protocol TurnCounter: Sendable {
-    /// Throws a `TurnRequest.Refusal`. `isRecorded` is false while no master knows the turn, as before an upgrade.
-    func ask(_ request: TurnRequest) async throws -> (isRecorded: Bool, pauses: Bool)
+    /// Returns whether the API pauses without the machine. Throws a `TurnRequest.Refusal`.
+    func ask(_ request: TurnRequest) async throws -> Bool
     func release(_ id: String) async throws
 }
 
@@ -143,15 +143,14 @@ final class Rollout: Sendable {
 
     @discardableResult
     private func ask() async throws -> Bool {
-        let answer = try await counter.ask(
+        let pauses = try await counter.ask(
             state.withLock { TurnRequest($0.turn, $0.claim, seconds: patience.dueSeconds) })
-        if answer.isRecorded { state.withLock { $0.claim = .move } }
-        return answer.pauses
+        state.withLock { $0.claim = .move }
+        return pauses
     }
 
     private func renew(seconds: Int) async throws {
-        guard let turn = state.withLock({ $0.claim == .move ? $0.turn : nil }) else { return }
-        _ = try await counter.ask(TurnRequest(turn, .renew, seconds: seconds))
+        _ = try await counter.ask(TurnRequest(state.withLock { $0.turn }, .renew, seconds: seconds))
     }
 
     /// A renewal that fails makes the turn overdue at worst, and the next step finds out whether it is lost.

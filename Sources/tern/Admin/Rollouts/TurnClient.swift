@@ -23,35 +23,24 @@ struct TurnClient: TurnCounter {
     init(_ machines: ClusterMachines) async throws {
         let connection = machines.connection
         let listed = try await Wait(seconds: Self.outageSeconds).showing("a master answers").insist {
-            // Masters of the first release have no settings.
-            try await connection.client.raw("GET", ClusterSettings.path).status == 404
-                ? [] : try await connection.settings().masters
+            try await connection.settings().masters
         }
         (identity, servers) = (
             machines.identity, connection.servers + listed.filter { !connection.servers.contains($0) }
         )
     }
 
-    func ask(_ request: TurnRequest) async throws -> (isRecorded: Bool, pauses: Bool) {
-        if let answer = try await send("POST", Turn.path, request.tree, isPatient: request.claim != .renew) {
-            return (true, answer["pauses"] == true)
-        }
-        guard request.needsLook, let machine = request.turn.machine else { return (false, false) }
-        let spare = try await ClusterConnection(identity: identity, servers: servers).closing {
-            try await $0.survey(identity: identity).quorum.spare(without: machine)
-        }
-        if case .no(let unready) = spare { throw TurnRequest.Refusal.noSpare(machine: machine, unready: unready) }
-        return (false, spare == .withPause)
+    func ask(_ request: TurnRequest) async throws -> Bool {
+        try await send("POST", Turn.path, request.tree, isPatient: request.claim != .renew)["pauses"] == true
     }
 
     func release(_ id: String) async throws {
         _ = try await send("DELETE", "\(Turn.path)?id=\(id)", .none, isPatient: true)
     }
 
-    /// Returns nil if only masters answer that do not know the turn.
-    private func send(_ method: String, _ target: String, _ body: JSON?, isPatient: Bool) async throws -> JSON? {
+    private func send(_ method: String, _ target: String, _ body: JSON?, isPatient: Bool) async throws -> JSON {
         try await Wait(seconds: isPatient ? Self.outageSeconds : 0).insist(while: { $0 is StatusError }) {
-            var (failure, hasOldMaster): (StatusError?, Bool) = (nil, false)
+            var failure: StatusError = Status.serviceUnavailable("no master is known")
             for server in servers {
                 do {
                     // The keys are read for each request, because `tern keys` changes them.
@@ -59,12 +48,8 @@ struct TurnClient: TurnCounter {
                         .closing {
                             try await $0.turn(method, target, body)
                         }
-                } catch let error as StatusError {
-                    if error.isNotFound { hasOldMaster = true } else { failure = error }
-                }
+                } catch let error as StatusError { failure = error }
             }
-            // A master that answers with an error may know the turn.
-            guard let failure, !hasOldMaster || failure.code < 503 else { return JSON?.none }
             throw failure
         }
     }
@@ -77,9 +62,7 @@ extension ClusterConnection {
         let tree = Result { try JSON.parse(Array(response.body.readableBytesView)) }.success
         if response.status == 200, let tree { return tree }
         if let refusal = tree.flatMap({ TurnRequest.Refusal($0) }) { throw refusal }
-        let fallback =
-            response.status == 404
-            ? "this master runs a build without the turn" : "the master answers \(response.status)"
+        let fallback = "the master answers \(response.status)"
         throw Status.failure(
             Status.reason(of: response.status), tree?["message"]?.string ?? fallback, code: response.status)
     }

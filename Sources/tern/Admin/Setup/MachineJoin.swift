@@ -193,8 +193,6 @@ package struct MachineJoin {
     /// The flags that `tern config` has stored for this worker.
     private func keptFlags(_ client: RESTClient) async throws -> MachineConfig {
         let response: HTTPClientResponse = try await client.raw("GET", ClusterConfig.nodePath)
-        // Masters of earlier builds do not know the path.
-        if [403, 404].contains(response.status) { return MachineConfig() }
         guard response.status == 200 else {
             let reason: String = ClusterConnection.message(response) ?? "status \(response.status)"
             throw CommandFailure("the masters do not tell this worker's flags: \(reason)")
