@@ -48,12 +48,6 @@ extension Replica {
             }
             // `staysLearner` marks a permanent learner; any other learner is temporary.
             if ownStatus.role == .learner, !ownStatus.staysLearner { try await promoteMember(configuration.id) }
-            // Removes this member's earlier IDs. They remain after the promotion only if the leader runs an older Tern
-            // version.
-            let id = configuration.id
-            for replaced in await loop.call(orElse: [], { $0.core.replaced(by: id) }) {
-                try await removeMember(replaced)
-            }
             return true
         } catch {
             configuration.logger.debug("joining is not complete yet", metadata: ["error": "\(error)"])
