@@ -74,7 +74,7 @@ struct KeysTests {
 
         // Masters ask each other, and have no other rights there.
         try write(identity.masterCertificate(), "master")
-        try write(identity.legacyKubeletClientCertificate(), "kubelet-client")
+        try write(identity.administratorCertificate(name: "kube-apiserver-kubelet-client"), "kubelet-client")
         #expect(ask("master", "/tern/status", master: 2).hasSuffix(" 200"))
         #expect(ask("master", "/tern/settings", master: 2).hasSuffix(" 403"))
         let log = "/containerLogs/kube-system/kube-apiserver-m2/kube-apiserver"

@@ -8,7 +8,7 @@ struct MasterProbeTests {
         #expect(MasterProbe.health(status: 200) { ["tern-leader": "none"][$0] } == .cutOff)
         #expect(MasterProbe.health(status: 200) { ["tern-leader": "none", "retry-after": "1"][$0] } == .cutOff)
         #expect(MasterProbe.health(status: 200) { ["tern-leader": "known"][$0] } == .healthy)
-        // A master of an earlier version, and one whose RBAC roles do not exist yet.
+        // An answer without the header, and a master whose RBAC roles do not exist yet.
         #expect(MasterProbe.health(status: 200) { _ in nil } == .healthy)
         #expect(MasterProbe.health(status: 403) { _ in nil } == .healthy)
     }

@@ -83,7 +83,7 @@ extension StateStore {
     /// The contents of the `meta` row: the applied index and other counters, the state's hash, and the members.
     private struct Metadata {
         var counters: StateCounters
-        /// Nil in a new database, and if an earlier version wrote the row.
+        /// Nil in a new database, and if a build before `41be169d` wrote the row.
         var hash: UInt64?
         var members: [Member]
         var configuration: Configuration
@@ -213,7 +213,7 @@ extension StateStore {
 }
 
 extension ByteReader {
-    /// Decodes the counters, the hash and the cluster ID. Earlier versions wrote neither of the last two.
+    /// Decodes the counters, the hash and the cluster ID. Builds before `41be169d` may omit the last two.
     fileprivate mutating func countersHashAndCluster() throws(DecodeError) -> (StateCounters, UInt64?, UInt64?) {
         var counters = try stateCounters()
         guard !isAtEnd else { return (counters, nil, nil) }

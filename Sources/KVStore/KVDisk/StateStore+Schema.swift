@@ -1,5 +1,5 @@
 // The SQL schema of the state database. It is verified at startup, so that a missing or altered table is found before
-// the first write. Tables that earlier versions lacked are added.
+// the first write. Tables that the earlier formats lack are added.
 
 extension StateStore {
     /// `meta` has the applied index and the members, `current` the latest record of each key, and `folded` the revision

@@ -27,7 +27,7 @@ package struct ClusterIDs: Hashable, Sendable {
         }
     }
 
-    /// Derives the IDs as earlier Tern versions did, from the token and the member names alone.
+    /// Derives the IDs of data directories without an `identity` file, from the token and the member names alone.
     private init(legacy token: String, members: [NamedAddress], witness: String?) {
         cluster = fnv64(token)
         witnessName = witness

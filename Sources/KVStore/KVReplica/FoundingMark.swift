@@ -20,7 +20,7 @@ package struct FoundingMark: Hashable, Sendable {
     /// The mark of a directory that is used for the first time.
     private init() { directory = UInt64.random(in: 1 ... .max) }
 
-    /// Reads the mark of a directory; nil if it has none, because an earlier version or a restore created it.
+    /// Reads the mark of a directory; nil if it has none, because a restore or a build before `41be169d` made it.
     package init?(_ folder: String) throws {
         let path = "\(folder)/\(Self.fileName)"
         guard PrivateFile.exists(path) else { return nil }

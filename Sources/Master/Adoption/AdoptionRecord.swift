@@ -46,7 +46,7 @@ package struct AdoptionRecord: Hashable, Sendable, Codable {
     package var endpoint: String?
     /// What kube-apiserver serves, and so what may be given back to it.
     package var known: KnownKinds = KnownKinds()
-    /// kube-apiserver's version. Records of earlier releases lack it.
+    /// kube-apiserver's version. Records of builds before `41be169d` lack it.
     package var version: String?
     /// True from the import until the first master has been ready.
     package var isOnTrial: Bool?

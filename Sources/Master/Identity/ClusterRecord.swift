@@ -21,8 +21,8 @@ package struct ClusterRecord: Hashable, Sendable {
 
     package static func path(_ identityDirectory: String) -> String { "\(identityDirectory)/\(fileName)" }
 
-    /// Reads the record. Returns nil if the file does not exist: no cluster was bootstrapped with this identity, or an
-    /// older version bootstrapped it.
+    /// Reads the record. Returns nil if the file does not exist: no cluster was bootstrapped with this identity, or a
+    /// build before `41be169d` bootstrapped it.
     package init?(_ identityDirectory: String) throws {
         let path = Self.path(identityDirectory)
         guard PrivateFile.exists(path) else { return nil }

@@ -142,7 +142,8 @@ struct MasterService: HTTPService {
         }
     }
 
-    /// Whether this is a master-to-master request. It needs no RBAC role, so masters reach each other without a majority.
+    /// Whether this is a master-to-master request. It needs no RBAC role, because masters must reach each
+    /// other before any role exists.
     private static func isFromMaster(_ request: HTTPRequest) -> Bool {
         guard request.method == "GET", let master = request.clientCertificate, master.isUser else { return false }
         return switch master.commonName {

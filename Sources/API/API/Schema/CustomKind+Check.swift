@@ -31,7 +31,7 @@ extension CustomKind {
     }
 
     /// A stored object gets the present defaults of the version in which it was stored before it is converted. It is
-    /// not pruned by that version: earlier releases have stored the fields of other versions.
+    /// not pruned by that version: builds before `41be169d` stored the fields of other versions.
     package func converted(_ object: JSON, storedIn version: String) -> JSON {
         guard version != traits.version, !traits.hasOneSchema else { return converted(object) }
         var normalizer = ObjectNormalizer(nil)

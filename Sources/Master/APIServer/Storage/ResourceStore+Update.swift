@@ -55,7 +55,7 @@ extension ResourceStore {
     )
         throws(StatusError) -> WritePlan
     {
-        // An earlier release may have stored the object without some empty fields. Adding them is no change.
+        // Builds before `41be169d` stored objects without some empty fields. Adding them is no change.
         let kind: GroupVersionKind = originalCall.resource.kind
         let old: JSON = schema.withZeroFields(stored, as: kind)
         let isWholeObject: Bool = originalCall.subresource.isEmpty && originalCall.fieldSubresource == nil

@@ -96,9 +96,7 @@ package enum CloudPlan {
         if !service.finalizers.contains(finalizer) {
             assigned["metadata", "finalizers"] = .array((service.finalizers + [finalizer]).map(JSON.string))
         }
-        if service.annotations[AnnouncedAddress.annotation] != nil {
-            assigned.setValue(nil, at: ["metadata", "annotations", AnnouncedAddress.annotation])
-        }
+        assigned.setValue(nil, at: ["metadata", "annotations", AnnouncedAddress.annotation])
         let metadataUpdate: [Change] = assigned == service ? [] : [.update(.services, assigned)]
         announcement.setCondition(of: &assigned, addresses, now: now)
         guard Self.addresses(of: service) != addresses else {

@@ -332,7 +332,7 @@ extension ServiceAllocation {
     private mutating func allocateHealthCheckPort(_ heldKeys: Set<Key>) throws(StatusError) {
         if let requested = service["spec", "healthCheckNodePort"]?.int, requested != 0 {
             let path: FieldPath = "spec.healthCheckNodePort"
-            // Earlier versions stored such Services, and those can still be updated.
+            // Builds before `41be169d` stored such Services, and those can still be updated.
             if Self.sharesHealthCheckPort(service), !(old.map(Self.sharesHealthCheckPort) ?? false) {
                 throw takenError(path, requested)
             }

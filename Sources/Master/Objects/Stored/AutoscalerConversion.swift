@@ -132,7 +132,7 @@ enum AutoscalerConversion {
             source[v1] = nil
         }
         if name == "object" {
-            // Earlier releases gave the average this name.
+            // Builds before `41be169d` stored the average under this name.
             if let average = source["\(side)AverageValue"] { values["averageValue"] = average }
             source["\(side)AverageValue"] = nil
             if values["averageValue"] != nil && values["value"] == "0" { values["value"] = nil }

@@ -1,5 +1,5 @@
 // Records on disk which images this kubelet pulled, and which pods may use them. Only these images may be
-// garbage-collected. There is one file per image in `<root>/pulled-images`; files from earlier versions are empty.
+// garbage-collected. There is one file per image in `<root>/pulled-images`, which `92dc8c1` left empty.
 // The time of a file's last change is that of its image's last use.
 import API
 import Glibc

@@ -15,7 +15,7 @@ package struct ClaimRecord: Sendable, Equatable {
     package var pods: Set<String> = []
     /// The names of the drivers of the allocated devices.
     package var drivers: [String]
-    /// The allocated devices, as `driver/pool/device`. Records from earlier releases lack them.
+    /// The allocated devices, as `driver/pool/device`. Records of builds before `41be169d` lack them.
     var deviceIDs: Set<String> = []
     /// The prepared devices by driver. A driver without an entry has not prepared the claim yet.
     package var devices: [String: [PreparedDevice]] = [:]

@@ -38,7 +38,7 @@ package final class LocalVolumeCleaner: Sendable {
     @discardableResult
     static func restrictParentDirectory(below root: String) -> FileError? {
         let folder = "\(root)/\(LocalStorage.folder)"
-        // Earlier releases created the directory with a wider mode. A symbolic link is left alone, because its target
+        // Builds before `41be169d` gave the directory a wider mode. A symbolic link is left alone, because its target
         // belongs to the administrator.
         if let status = Files.linkStatus(folder), status.isDirectory, status.permissions != 0o700 {
             do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }

@@ -15,7 +15,7 @@ struct RestoredFiles {
         (self.identity, self.workDirectory) = (identity, workDirectory)
         let paths: [String] = SettingsFiles.named(by: settings.arguments)
         if paths.isEmpty { return }
-        // Backups of earlier releases have no such folder, which shows below.
+        // Backups of builds before `41be169d` have no such folder, which shows below.
         _ = try Subprocess.attempt(
             ["tar", "-C", workDirectory, "--no-same-owner", "-xzf", backup, "./\(SettingsFiles.folder)"],
             timeoutSeconds: 3600)
