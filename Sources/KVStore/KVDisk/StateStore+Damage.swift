@@ -34,7 +34,7 @@ extension StateStore {
         return hash.value
     }
 
-    /// Decodes a history row and verifies its checksum. Rows of `92dc8c1` have no checksum.
+    /// Decodes a history row and verifies its checksum. Rows of builds before `92dc8c1` have none.
     func revisionEvents(_ bytes: [UInt8]) throws(DiskError) -> RevisionEvents {
         try decode(bytes) { (r: inout ByteReader) throws(DecodeError) in
             let item = try r.revisionEvents()
