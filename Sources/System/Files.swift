@@ -142,11 +142,11 @@ package enum Files {
     }
 
     package static func text(_ path: String) throws(FileError) -> String {
-        String(savedText: try read(path))
+        String(decoding: try read(path), as: UTF8.self)
     }
 
     package static func text(_ path: String, limit: Int) throws(FileError) -> String {
-        String(savedText: try read(path, limit: limit))
+        String(decoding: try read(path, limit: limit), as: UTF8.self)
     }
 
     /// Returns the sorted names in a directory, without `.` and `..`.

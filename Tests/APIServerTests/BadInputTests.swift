@@ -57,10 +57,10 @@ private func nested(_ depth: Int) -> String {
         let file = server.directory + "/bytes"
         try Data(Array("{\"metadata\":{\"name\":\"x\"},\"data\":{\"a\":\"".utf8) + [0xff, 0xc0] + Array("\"}}".utf8))
             .write(to: URL(fileURLWithPath: file))
-        for type in ["application/json", "application/yaml"] {
+        for (type, reason) in [("application/json", "invalid UTF-8"), ("application/yaml", "invalid leading UTF-8")] {
             let answer = try server.curl(
                 "POST", configMaps, more: ["-H", "content-type: \(type)", "--data-binary", "@\(file)"])
-            #expect(answer.status == 400 && answer.body.contains("invalid UTF-8"), "\(answer.body)")
+            #expect(answer.status == 400 && answer.body.contains(reason), "\(answer.body)")
         }
         await server.stop()
     }

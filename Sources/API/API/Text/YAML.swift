@@ -54,14 +54,10 @@ package enum YAML {
         throw YAMLError(message: "yaml: unmarshal errors:\n\(lines)")
     }
 
-    /// Checks the size and the encoding, and returns the reader that builds one JSON tree for each document.
+    /// Checks the size, and returns the reader that builds one JSON tree for each document.
     private static func makeComposer(_ bytes: [UInt8]) throws(YAMLError) -> YAMLComposer {
         guard bytes.count <= bytesMax else {
             throw YAMLError(message: "yaml: document is larger than \(bytesMax) bytes")
-        }
-        let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
-        guard isUTF16 || String(validating: bytes, as: UTF8.self) != nil else {
-            throw YAMLError(message: "yaml: invalid UTF-8")
         }
         return YAMLComposer(bytes)
     }

@@ -264,7 +264,7 @@ package struct WorkerConfiguration: Sendable {
 
     /// Loads the image credential provider configuration. Throws if a plugin is not an executable in `directory`.
     package mutating func setCredentialPlugins(file: String, directory: String) throws {
-        let plugins = try CredentialPluginSettings.read(try Files.text(file))
+        let plugins = try CredentialPluginSettings.read(try SavedText.read(file))
         for plugin in plugins where access("\(directory)/\(plugin.name)", X_OK) != 0 {
             throw WorkerError("plugin binary executable \(directory)/\(plugin.name) did not exist")
         }

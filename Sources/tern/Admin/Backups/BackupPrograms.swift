@@ -1,5 +1,6 @@
 // Runs the programs that get a backup's secrets: age, which encrypts local and offsite backups, and rclone.
 import Glibc
+import NodeSetup
 import Operations
 import Program
 import System
@@ -61,7 +62,7 @@ struct BackupPrograms {
     /// age refuses blanks around a key, which a pasted one often has. Returns the path of a file without them.
     private func withoutBlanks(_ identity: String) throws -> String {
         guard Files.status(identity)?.hasFileType(S_IFREG) == true else { return identity }
-        let text: String = try Files.text(identity)
+        let text: String = try SavedText.read(identity)
         let lines: [Substring] = text.split(whereSeparator: \.isNewline)
         let keys: [Substring] = lines.map { $0.filter { !$0.isWhitespace }[...] }.filter { $0.hasPrefix("AGE-") }
         guard !keys.isEmpty, lines.contains(where: { $0.first?.isWhitespace == true || $0.last?.isWhitespace == true })

@@ -5,6 +5,7 @@ import APIClient
 import NIOCore
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Operations
 import Program
 import System
@@ -79,7 +80,7 @@ extension UserContext.Source {
     package func text() throws -> String {
         switch self {
         case .inline(let bytes): String(decoding: bytes, as: UTF8.self)
-        case .file(let path): try Files.text(path)
+        case .file(let path): try SavedText.read(path)
         }
     }
 }

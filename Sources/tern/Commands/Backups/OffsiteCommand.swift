@@ -2,6 +2,7 @@
 import API
 import Admin
 import ArgumentParser
+import NodeSetup
 import Operations
 import System
 
@@ -45,7 +46,7 @@ struct OffsiteCommand: ParsableCommand {
             (settings.remote, settings.recipients, settings.schedule, settings.keep) = (
                 remote, recipient, schedule, keep
             )
-            settings.rcloneConfiguration = try Files.text(rcloneConfig)
+            settings.rcloneConfiguration = try SavedText.read(rcloneConfig)
             try await options.backups().enable(settings)
         }
     }

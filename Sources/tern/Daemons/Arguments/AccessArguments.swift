@@ -7,6 +7,7 @@ import Logging
 import Machine
 import Master
 import MasterSetup
+import NodeSetup
 import System
 
 struct AccessArguments: ParsableArguments {
@@ -78,7 +79,7 @@ struct AccessArguments: ParsableArguments {
         settings.anonymous = settings.authentication.anonymous ?? (anonymousAuth == false ? .nowhere : .everywhere)
         try authorization.apply(to: &settings)
         settings.frontProxy = frontProxy
-        settings.frontProxyAuthority = try requestheaderClientCaFile.map { try Files.text($0) }
+        settings.frontProxyAuthority = try requestheaderClientCaFile.map { try SavedText.read($0) }
 
         settings.outboundProxy = .fromEnvironment
         settings.isFair = enablePriorityAndFairness
@@ -104,7 +105,7 @@ struct AccessArguments: ParsableArguments {
         flags.groupsClaim = oidcGroupsClaim
         flags.groupsPrefix = oidcGroupsPrefix
         flags.requiredClaims = oidcRequiredClaim
-        flags.authority = try oidcCaFile.map { try Files.text($0) } ?? ""
+        flags.authority = try oidcCaFile.map { try SavedText.read($0) } ?? ""
         flags.algorithms = splitList(oidcSigningAlgs)
         do { return try AuthenticationSettings(flags: flags, disallowed: issuers) } catch {
             throw ValidationError("\(error)")

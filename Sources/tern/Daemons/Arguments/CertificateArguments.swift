@@ -6,6 +6,7 @@ import Machine
 import Master
 import MasterSetup
 import NetPKI
+import NodeSetup
 import System
 
 struct CertificateArguments: ParsableArguments {
@@ -60,7 +61,7 @@ struct CertificateArguments: ParsableArguments {
 
     /// The text of a file, without what editors on Windows add.
     private static func pem(_ path: String) throws -> String {
-        String(String.UnicodeScalarView(try Files.text(path).unicodeScalars.filter { $0 != "\u{FEFF}" && $0 != "\r" }))
+        String(String.UnicodeScalarView(try SavedText.read(path).unicodeScalars.filter { $0 != "\u{FEFF}" && $0 != "\r" }))
     }
 
     func apply(to settings: inout AccessSettings) throws {

@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import MasterSetup
 import NetPKI
+import NodeSetup
 import Program
 import System
 
@@ -62,7 +63,7 @@ struct ServiceAccountArguments: ParsableArguments {
         settings.jwksURI = serviceAccountJwksUri
         settings.extendsTokens = serviceAccountExtendTokenExpiration
         for path in serviceAccountKeyFile {
-            do { settings.keys += try ServiceAccountPublicKey.all(pem: try Files.text(path)) } catch {
+            do { settings.keys += try ServiceAccountPublicKey.all(pem: try SavedText.read(path)) } catch {
                 throw ValidationError("--service-account-key-file \(path): \(error)")
             }
         }

@@ -4,6 +4,7 @@ import Access
 import Machine
 import NetHTTP
 import NetPKI
+import NodeSetup
 import Operations
 import Program
 import Synchronization
@@ -49,7 +50,7 @@ struct WebhookServer {
     private static func text(_ source: UserContext.Source) throws -> String {
         switch source {
         case .inline(let bytes): String(decoding: bytes, as: UTF8.self)
-        case .file(let path): try Files.text(path)
+        case .file(let path): try SavedText.read(path)
         }
     }
 

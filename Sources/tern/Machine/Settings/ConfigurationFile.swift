@@ -1,6 +1,7 @@
 // Reads configuration files in YAML or JSON, encoded as UTF-8 or UTF-16, and follows their changes.
 import API
 import Logging
+import NodeSetup
 import System
 
 package enum ConfigurationFile {
@@ -29,10 +30,6 @@ package enum ConfigurationFile {
     }
 
     package static func read(_ path: String) throws -> JSON {
-        let bytes = try Files.read(path)
-        // UTF-16 is recognized by its byte order mark, little- or big-endian.
-        let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
-        // Replaces invalid UTF-8 instead of failing, so that comments in a legacy encoding do no harm.
-        return try YAML.parse(isUTF16 ? bytes : Array(String(decoding: bytes, as: UTF8.self).utf8))
+        try YAML.parse(try SavedText.read(path))
     }
 }

@@ -23,8 +23,7 @@ package enum SecretFile {
             guard bytesRead >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
             if bytesRead == 0 { break }
             bytes.append(byte)
-            // In UTF-16, which begins with 0xFE or 0xFF, half a character looks like a separator.
-            if bytes[0] < 0xFE && isSeparator(byte) && words(bytes).count == count { break }
+            if isSeparator(byte) && words(bytes).count == count { break }
         }
         return words(bytes)
     }
@@ -37,9 +36,11 @@ package enum SecretFile {
     }
 
     /// Words are separated by spaces and control characters.
-    private static func isSeparator(_ byte: UInt8) -> Bool { byte <= UInt8(ascii: " ") }
+    private static func isSeparator(_ byte: UInt8) -> Bool { byte > 0 && byte <= UInt8(ascii: " ") }
 
+    /// Secrets are ASCII, so bytes in front of the first such character and zero bytes are no part of them.
     private static func words(_ bytes: [UInt8]) -> [String] {
-        Array(String(savedText: bytes).utf8).split { isSeparator($0) }.map { String(decoding: $0, as: UTF8.self) }
+        bytes.drop { $0 > 0x7F }.filter { $0 != 0 }.split(whereSeparator: isSeparator)
+            .map { String(decoding: $0, as: UTF8.self) }
     }
 }
