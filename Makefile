@@ -85,7 +85,7 @@ test-readme: ## run the README's commands in a bare Debian system; needs root: W
 test-compose: ## start the cluster of docker-compose.yml with an engine of its own; it compiles Tern unless make build has
 	@PROGRAM='$(PROGRAM)' sh Tests/Compose/run.sh
 
-test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
+test-upgrade: ## upgrade a cluster of the previous release under load; compiles that build once
 	@sh Tests/Released/upgrade.sh
 
 test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: SEED=n OPTIONS=--help

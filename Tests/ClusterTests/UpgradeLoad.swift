@@ -1,6 +1,5 @@
 // Clients of a cluster whose programs are being replaced: writers that count up in their own ConfigMaps, readers, a
-// watch. Each request must succeed. Masters of earlier releases may cut connections when they stop: then the writer
-// looks whether its value was stored, as every client must that loses a connection.
+// watch. Each request must succeed.
 import API
 import APIClient
 import Logging
@@ -18,9 +17,6 @@ final class UpgradeLoad: Sendable {
     private struct Record {
         var failures: [String] = []
         var failureCount = 0
-        /// Requests that ended with their connection.
-        var lost = 0
-        var lastLost = ""
         /// The last acknowledged value of each key.
         var written: [String: Int] = [:]
         var seen: [String: Int] = [:]
@@ -30,12 +26,9 @@ final class UpgradeLoad: Sendable {
     private let tasks = Mutex<[Task<Void, Never>]>([])
     private let isEnding = Atomic<Bool>(false)
     private let client: RESTClient
-    private let lostMax: Int
 
-    /// Clients of the cluster in `folder`, through its gateway. `lostMax`: so many requests may end with their
-    /// connection.
-    init(folder: String, lostMax: Int) throws {
-        self.lostMax = lostMax
+    /// Clients of the cluster in `folder`, through its gateway.
+    init(folder: String) throws {
         let pki = "\(folder)/.tern/pki"
         let identity = try TLSIdentity(
             certificatePEM: try PrivateFile.read("\(pki)/admin.crt"), keyPEM: try PrivateFile.read("\(pki)/admin.key"))
@@ -74,9 +67,6 @@ final class UpgradeLoad: Sendable {
         return record.withLock { record in
             var troubles = record.failures
             if record.failureCount > troubles.count { troubles.append("\(record.failureCount) requests failed") }
-            if record.lost > lostMax {
-                troubles.append("\(record.lost) requests lost their connection: \(record.lastLost)")
-            }
             for (key, value) in record.written.sorted(by: { $0.key < $1.key }) {
                 if last[key] != value { troubles.append("\(key): \(value) was written, \(last[key] ?? 0) is stored") }
                 if record.seen[key] != value {
@@ -90,15 +80,7 @@ final class UpgradeLoad: Sendable {
 
     private func hasSeenAll() -> Bool { record.withLock { $0.seen == $0.written } }
 
-    private func failed(_ text: String, _ error: StatusError) {
-        guard error.message.contains("the connection to the server was lost") else {
-            return failed("\(text): \(error)")
-        }
-        record.withLock { record in
-            record.lost += 1
-            record.lastLost = "\(text): \(error)"
-        }
-    }
+    private func failed(_ text: String, _ error: StatusError) { failed("\(text): \(error)") }
 
     private func failed(_ text: String) {
         record.withLock { record in

@@ -1,5 +1,5 @@
 // All programs of a cluster are replaced, host by host, while clients use it; then its workers crash. `make test` does
-// this with today's program on both sides. `make test-upgrade` begins with the oldest supported build, which
+// this with today's program on both sides. `make test-upgrade` begins with the previous release, which
 // TERN_RELEASED names.
 import API
 import Glibc
@@ -19,9 +19,7 @@ struct UpgradeTests {
         do {
             try cluster.up()
             let service = try await Service(cluster)
-            // Masters of the oldest build cut connections when they stop: each of five clients may lose one, and the
-            // look after it, at each of three masters.
-            let load = try UpgradeLoad(folder: cluster.folder, lostMax: Self.released == nil ? 0 : 30)
+            let load = try UpgradeLoad(folder: cluster.folder)
             try await load.start()
             try cluster.replaceProgram(with: new)
             try await roll(cluster)
@@ -66,14 +64,10 @@ struct UpgradeTests {
             try cluster.kubectl("create", "deployment", "web", "--image=tern.local/web:1", "--replicas=2")
             try cluster.kubectl("expose", "deployment", "web", "--port=80", "--target-port=8080")
             try cluster.kubectl("rollout", "status", "deployment/web", "--timeout=60s")
-            // By name, so that each request begins with a DNS query. Workers of the oldest build refuse these while
-            // they restart.
-            let host =
-                UpgradeTests.released == nil
-                ? "web" : try cluster.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
+            // By name, so that each request begins with a DNS query.
             let script = """
-                until wget -qO- http://\(host)/ >/dev/null 2>&1; do sleep 0.1; done
-                while :; do said=$(wget -O- http://\(host)/ 2>&1) && echo ok || echo "$?" $said; sleep 0.05; done
+                until wget -qO- http://web/ >/dev/null 2>&1; do sleep 0.1; done
+                while :; do said=$(wget -O- http://web/ 2>&1) && echo ok || echo "$?" $said; sleep 0.05; done
                 """
             try cluster.kubectl(
                 "run", "asking", "--image=tern.local/tools:1", "--restart=Never", "--command", "--", "sh", "-c", script)
