@@ -1,5 +1,5 @@
-// Keeps the `ClusterRecord` file in sync with the store's member list. It also creates the file for clusters that builds
-// before `41be169d` bootstrapped, restored or recovered.
+// Keeps the `ClusterRecord` file in sync with the store's member list. It also creates the file for clusters that
+// builds before `41be169d` bootstrapped, restored or recovered.
 import Identity
 import KVReplica
 import Logging

@@ -61,7 +61,8 @@ struct CertificateArguments: ParsableArguments {
 
     /// The text of a file, without what editors on Windows add.
     private static func pem(_ path: String) throws -> String {
-        String(String.UnicodeScalarView(try SavedText.read(path).unicodeScalars.filter { $0 != "\u{FEFF}" && $0 != "\r" }))
+        String(
+            String.UnicodeScalarView(try SavedText.read(path).unicodeScalars.filter { $0 != "\u{FEFF}" && $0 != "\r" }))
     }
 
     func apply(to settings: inout AccessSettings) throws {
