@@ -1,4 +1,4 @@
-// Data directories that killed processes of the first released format left: today's program finds all their data.
+// Data directories that killed processes of earlier builds left: today's program finds all their data.
 import Glibc
 import KVCore
 import KVDisk
@@ -7,7 +7,8 @@ import TestSupport
 import Testing
 
 @Suite struct ReleasedDataTests {
-    private static let installed = "\(Released.folder)/../5c295531"
+    /// The builds of which an installed master was recorded, and the revision of each one's backup.
+    private static let installed: [String: Int] = ["5c295531": 279, "41be169d": 284]
 
     /// Opens a copy of the directory; `state` has all entries applied that follow it in the log.
     private func withDirectory(
@@ -87,8 +88,9 @@ import Testing
         }
     }
 
-    @Test func `the store of an installed master has its objects, flags, offsite settings and history`() throws {
-        try withDirectory("master", in: Self.installed, below: "store") { _, state in
+    @Test(arguments: installed.keys.sorted())
+    func `the store of an installed master has its objects, flags, offsite settings and history`(build: String) throws {
+        try withDirectory("master", in: "\(Released.folder)/../\(build)", below: "store") { _, state in
             func text(_ key: String) -> String {
                 String(decoding: state.view.get(Key(key))?.value ?? [], as: UTF8.self)
             }
@@ -102,15 +104,19 @@ import Testing
         }
     }
 
-    @Test(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"))
-    func `the backup of an installed master can be restored, with its Secrets and flags`() {
+    @Test(
+        .enabled(if: TernProgram.path != nil, "needs the program beside the tests"), arguments: installed.keys.sorted())
+    func `the backup of an installed master can be restored, with its Secrets and flags`(build: String) throws {
+        let revision = try #require(Self.installed[build])
         let path = temporaryDirectory()
         defer { removeTree(path) }
         let places = "--data-dir \(path)/data --config-dir \(path)/etc"
-        let said = Shell.run("\(TernProgram.command) restore \(Self.installed)/backup.tar.gz --rehearse \(places)")
+        let backup = "\(Released.folder)/../\(build)/backup.tar.gz"
+        let said = Shell.run("\(TernProgram.command) restore \(backup) --rehearse \(places)")
         // The command decrypts each object and the stored flags, and names what it cannot read.
         let lines = said.split(separator: "\n")
-        #expect(lines.first?.hasPrefix("revision  279 ") == true && lines.contains("objects   2 secrets"), "\(said)")
+        #expect(lines.first?.hasPrefix("revision  \(revision) ") == true, "\(said)")
+        #expect(lines.contains("objects   2 secrets"), "\(said)")
         #expect(lines.last?.hasPrefix("The backup can be restored.") == true, "\(said)")
         #expect(lines.count { !$0.hasPrefix("objects ") } == 3, "\(said)")
     }

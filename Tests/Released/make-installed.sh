@@ -65,5 +65,10 @@ trap - EXIT
 end
 rm -f /var/lib/tern/store/raft.log/spare-* /var/lib/tern/store/lock
 tar -C /var/lib/tern --sort=name --owner=0 --group=0 --numeric-owner -cf - pki store | gzip -9n >"$out/master.tar.gz"
-age --decrypt --identity backup.key --output "$out/backup.tar.gz" backups/*.tar.gz.age
+# Builds after 41be169d encrypt local backups too.
+set -- backups/*.tar.gz*
+case $1 in
+    *.age) age --decrypt --identity backup.key --output "$out/backup.tar.gz" "$1" ;;
+    *) install -m 644 "$1" "$out/backup.tar.gz" ;;
+esac
 ls -l "$out"
