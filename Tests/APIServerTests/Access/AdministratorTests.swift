@@ -2,7 +2,6 @@
 import API
 import APIServer
 import Access
-import NetPKI
 import Testing
 
 @Suite struct AdministratorTests {
