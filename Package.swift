@@ -226,9 +226,9 @@ let package = Package(
                 API Access Admission CDescriptions KVCore KVReplica Kinds NetHTTP NetPKI Objects PodStreams Raft System
                 Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
-        module("Sources/Master/Scheduler", uses: "API CEL HeapModule Logging"),
+        module("Sources/Master/Scheduler", uses: "API CEL Polling HeapModule Logging"),
         module("Sources/Master/WhatIf", uses: "API Fencing Scheduler System Turns"),
-        module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes System Logging"),
+        module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes Polling System Logging"),
         module(
             "Sources/Master/Operations",
             uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Turns Crypto"),
@@ -282,7 +282,7 @@ let package = Package(
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
-        module("Sources/Worker/Pods", uses: "API CRI System Crypto"),
+        module("Sources/Worker/Pods", uses: "API CRI Polling System Crypto"),
         module(
             "Sources/Worker/NodeHost",
             uses: "API CLinux CRI NetHTTP NetPKI Pods ProcessLog System Tracing Logging NIOCore"),
@@ -307,8 +307,8 @@ let package = Package(
         module(
             "Sources/Worker/NodeTrials",
             uses: """
-                API CLinux Fencing Health KernelNetwork Kubelet NetBalancer NetDNS NetHTTP NetPKI NodeSetup ServiceRules
-                System Logging NIOCore NIOPosix
+                API CLinux Fencing Health KernelNetwork Kubelet NetBalancer NetDNS NetHTTP NetPKI NodeSetup Polling
+                ServiceRules System Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/Worker/Supervision",
@@ -443,8 +443,8 @@ let package = Package(
         tests(
             "ControllersTests",
             uses: """
-                API APIServer Access Admission Controllers KVReplica LocalVolumes NetHTTP NetPKI Objects Scheduler
-                TestSupport Logging NIOCore NIOPosix
+                API APIServer Access Admission Controllers KVCore KVReplica LocalVolumes NetHTTP NetPKI Objects Raft
+                Scheduler TestSupport Logging NIOCore NIOPosix
                 """),
         tests(
             "WorkerTests",
@@ -458,7 +458,7 @@ let package = Package(
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
         tests("RecoveryTests", uses: "API Fencing KVCore LocalVolumes Objects Operations Raft"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),
-        tests("ChaosTests", uses: "API ChaosCore Drill"),
+        tests("ChaosTests", uses: "API ChaosCore Drill Polling"),
         tests("EnvtestTests", uses: "API Envtest System TestSupport"),
         tests("WhatIfTests", uses: "API Turns WhatIf"),
         tests("TestClusterTests", uses: "API ChaosCore Pods System TestCluster TestSupport NIOCore"),

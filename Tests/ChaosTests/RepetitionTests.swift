@@ -1,6 +1,7 @@
 // Which failures make a drill ask again.
 import API
 import Drill
+import Polling
 import Testing
 
 struct RepetitionTests {
@@ -9,7 +10,7 @@ struct RepetitionTests {
         var count = 0
         var failure: (any Error)?
         do {
-            try await Repetition.answer(within: .seconds(3600)) {
+            try await Wait.forAnswer(within: .seconds(3600)) {
                 count += 1
                 if count == 1 { throw Status.failure("Test", "the first attempt fails", code: code) }
             }
@@ -19,7 +20,7 @@ struct RepetitionTests {
 
     @Test func `without any answer, the last error ends the wait`() async {
         await #expect(throws: DrillError.self) {
-            try await Repetition.answer(within: .zero) { throw DrillError("no answer") }
+            try await Wait.forAnswer(within: .zero) { throw DrillError("no answer") }
         }
     }
 }

@@ -68,7 +68,7 @@ extension RESTClient {
         let response: HTTPClientResponse = try await raw("GET", "\(NodeHeartbeat.path)?node=\(node)")
         var heard: JSON = [:]
         if response.status == 200 {
-            do { heard = try JSON.parse(Array(response.body.readableBytesView)) } catch {
+            do { heard = try response.json } catch {
                 throw Status.internalError("the time of a heartbeat is not valid JSON: \(error.message)")
             }
         }

@@ -29,7 +29,7 @@ package final class ValueEncryption: Sendable {
         var missingKeys: [String: Set<String>] = [:]
         /// This master's fingerprints and the store's applied index at the last complete exchange.
         var exchanged: (fingerprints: Set<String>, index: LogIndex) = ([], .zero)
-        var lastError = ""
+        var failure = LastingFailure()
         /// The term in which this master leads; nil if it does not lead.
         var fence: Term?
         /// The storage keys of values that could not be decrypted, and so are skipped when values are rewritten.
@@ -154,10 +154,9 @@ package final class ValueEncryption: Sendable {
         state.withLock { state in
             state.task = Task { [weak self] in
                 var ticks = 0
-                while !Task.isCancelled {
+                await Periodic(every: .milliseconds(Self.tickMilliseconds)).run {
                     await self?.tick(ticks)
                     ticks += 1
-                    do { try await Beat.sleep(atMost: .milliseconds(Self.tickMilliseconds)) } catch { return }
                 }
             }
         }
@@ -248,7 +247,7 @@ package final class ValueEncryption: Sendable {
                 throw error
             }
             use(configuration, all)
-            state.withLock { ($0.text, $0.lastError, $0.unreadable) = (text, "", []) }
+            state.withLock { ($0.text, $0.failure, $0.unreadable) = (text, LastingFailure(), []) }
             for plugin in old where !all.contains(where: { $0 === plugin }) { await plugin.stop() }
             logger.notice("loaded new encryption config content", metadata: ["file": "\(file)"])
         } catch { logOnce("error processing encryption config file \(file): \(error)") }
@@ -256,11 +255,7 @@ package final class ValueEncryption: Sendable {
 
     /// Logs an error unless it is the same as the last one.
     private func logOnce(_ text: String) {
-        let isNew = state.withLock { state in
-            defer { state.lastError = text }
-            return state.lastError != text
-        }
-        if isNew { logger.error("\(text)") }
+        if state.withLock({ $0.failure.isNew(text) }) { logger.error("\(text)") }
     }
 
     /// Tells the others which keys this master has, and learns which ones they lack.

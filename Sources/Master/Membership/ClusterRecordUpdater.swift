@@ -2,18 +2,18 @@
 // builds before `41be169d` bootstrapped, restored or recovered.
 import Identity
 import KVReplica
+import LeaderWork
 import Logging
 import MasterSetup
 import Polling
 import Raft
-import Synchronization
 
 package final class ClusterRecordUpdater: Sendable {
     static let period: Duration = .seconds(2)
     private let directory: String
     private let replica: Replica
     private let logger: Logger
-    private let task = Mutex<Task<Void, Never>?>(nil)
+    private let task = RestartableTask()
 
     package init(directory: String, replica: Replica, logger: Logger) {
         self.directory = directory
@@ -22,23 +22,16 @@ package final class ClusterRecordUpdater: Sendable {
     }
 
     package func start() {
-        task.withLock { task in
-            task = Task { [self] in
-                var lastError = ""
-                while !Task.isCancelled {
-                    do { try updateRecord() } catch {
-                        // Only warn, because the directory may be read-only. Even without a record, masters ask each
-                        // other before they bootstrap a cluster.
-                        if lastError != "\(error)" { logger.warning("failed to write the cluster record: \(error)") }
-                        lastError = "\(error)"
-                    }
-                    do { try await Beat.sleep(atMost: Self.period) } catch { return }
-                }
+        task.begin { [self] in
+            // Only warn, because the directory may be read-only. Even without a record, masters ask each other before
+            // they bootstrap a cluster.
+            await Periodic(every: Self.period).run(updateRecord) {
+                logger.warning("failed to write the cluster record: \($0)")
             }
         }
     }
 
-    package func stop() { task.withLock { $0?.cancel() } }
+    package func stop() { task.end() }
 
     /// Writes the cluster's members to the record if they have changed. Does nothing until there is a leader and this
     /// member has caught up, because the member list may be outdated before that.

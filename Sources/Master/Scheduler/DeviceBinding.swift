@@ -2,6 +2,7 @@
 // reserves the claims for the pod. It then waits for drivers that must prepare their devices first.
 
 import API
+import Polling
 
 extension Binding {
     /// The finalizer that prevents the deletion of a claim while devices are allocated to it.
@@ -103,20 +104,19 @@ extension Binding {
     /// Reads the claim after a write with an unknown outcome and passes it to `updateCache`. Transient errors are
     /// retried.
     private func rereadClaim(_ claim: ClaimedDevices, _ updateCache: (DeviceClaim) -> Void) async {
-        var retryDelay = Duration.milliseconds(10)
+        var backoff = Backoff(from: .milliseconds(10), upTo: Self.retryDelayMax)
         while !Task.isCancelled {
             do throws(StatusError) { return updateCache(DeviceClaim(try await read(claim))) } catch {
                 if !error.isTransient { return }
             }
-            do { try await Task.sleep(for: retryDelay) } catch { return }
-            retryDelay = min(retryDelay * 2, Self.retryDelayMax)
+            do { try await Task.sleep(for: backoff.next()) } catch { return }
         }
     }
 
     /// Waits until every device is ready for the pod. Returns nil on success, and otherwise the problem.
     private func awaitConditions(_ claims: [ClaimedDevices]) async -> String? {
         let deadline = ContinuousClock.now + Self.deviceBindingTimeout
-        var retryDelay = Duration.milliseconds(20)
+        var backoff = Backoff(from: .milliseconds(20), upTo: Self.retryDelayMax)
         var pendingClaims = claims
         while let claim = pendingClaims.first {
             do throws(StatusError) {
@@ -131,8 +131,7 @@ extension Binding {
             if Task.isCancelled || ContinuousClock.now > deadline {
                 return "device binding timeout: claim=\(claim.name)"
             }
-            do { try await Task.sleep(for: retryDelay) } catch { return "cancelled" }
-            retryDelay = min(retryDelay * 2, Self.retryDelayMax)
+            do { try await Task.sleep(for: backoff.next()) } catch { return "cancelled" }
         }
         return nil
     }

@@ -2,11 +2,11 @@
 // helpful change. It stores only keys; the pods are in `SchedulerCore`. No I/O: the time is an argument, in
 // milliseconds.
 import HeapModule
+import Polling
 
 /// The queue of pods that wait for a node.
 package struct SchedulingQueue: Sendable {
-    package static let backoffMillisecondsMin: Int64 = 1_000
-    package static let backoffMillisecondsMax: Int64 = 10_000
+    private static let backoffMilliseconds: Backoff<Int64> = Backoff(from: 1_000, upTo: 10_000)
     /// An unschedulable pod is retried after this time even if nothing has changed.
     package static let unschedulableMillisecondsMax: Int64 = 300_000
 
@@ -102,14 +102,14 @@ package struct SchedulingQueue: Sendable {
     /// Records that an attempt failed. The pod is tried again after its back-off.
     package mutating func markFailed(_ key: String, now: Int64) {
         guard let entry = entries[key] else { return }
-        park(key, .backoff, until: now &+ Self.backoff(entry.attempts))
+        park(key, .backoff, until: now &+ Self.backoffMilliseconds.pause(after: entry.attempts))
     }
 
     /// Handles a change: unschedulable pods that it may help are tried again after their back-off.
     package mutating func handleChange(now: Int64, mayHelp: (String) -> Bool) {
         let helped = unschedulableKeys.filter(mayHelp).compactMap { key in entries[key].map { (key: key, entry: $0) } }
         for (key, entry) in helped.sorted(by: { $0.entry.serial < $1.entry.serial }) {
-            let until = entry.lastAttempt &+ Self.backoff(entry.attempts)
+            let until = entry.lastAttempt &+ Self.backoffMilliseconds.pause(after: entry.attempts)
             if until <= now {
                 makeReady(key, entry.attempts, entry.lastAttempt, entry.priority)
             } else {
@@ -134,12 +134,6 @@ package struct SchedulingQueue: Sendable {
             _ = timerHeap.popMin()
         }
         return nil
-    }
-
-    private static func backoff(_ attempts: Int) -> Int64 {
-        // The back-off doubles with each attempt. The shift is capped so that it cannot overflow.
-        let doublings = Int64(min(max(attempts - 1, 0), 10))
-        return min(backoffMillisecondsMax, backoffMillisecondsMin << doublings)
     }
 
     /// Keeps a pod waiting in the given phase until `due`.

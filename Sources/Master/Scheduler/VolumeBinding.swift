@@ -2,6 +2,7 @@
 // node into the claims that need new ones, and waits until the storage controller has bound them all.
 
 import API
+import Polling
 
 extension Binding {
     /// The time limit for binding volumes; Kubernetes' default.
@@ -18,12 +19,11 @@ extension Binding {
             if let outcome = await setSelectedNode(choice.claim, node) { return outcome }
         }
         let deadline = ContinuousClock.now + Self.volumeBindingTimeout
-        var pollDelay = Duration.milliseconds(5)
+        var backoff = Backoff(from: .milliseconds(5), upTo: Self.pollDelayMax)
         var unboundClaims = choices
         while !unboundClaims.isEmpty {
             if Task.isCancelled || ContinuousClock.now > deadline { return fail("context deadline exceeded") }
-            do { try await Task.sleep(for: pollDelay) } catch { return .failed }
-            pollDelay = min(pollDelay * 2, Self.pollDelayMax)
+            do { try await Task.sleep(for: backoff.next()) } catch { return .failed }
             do throws(StatusError) {
                 let choice = unboundClaims[0]
                 let claim = try await get(choice.claim)

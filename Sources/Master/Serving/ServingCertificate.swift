@@ -4,6 +4,7 @@
 import API
 import APIServer
 import Identity
+import LeaderWork
 import Logging
 import MasterSetup
 import NetPKI
@@ -24,7 +25,7 @@ package final class ServingCertificate: Sendable {
     private let logger: Logger
     private let currentNames = Mutex(ControlPlaneNames())
     private let observer: Mutex<Observer?> = Mutex(nil)
-    private let task = Mutex<Task<Void, Never>?>(nil)
+    private let task = RestartableTask()
 
     package init(_ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ logger: Logger) throws {
         self.configuration = configuration
@@ -62,25 +63,17 @@ package final class ServingCertificate: Sendable {
             }
         }
         let client = server.client()
-        task.withLock { task in
-            task = Task { [self] in
-                var lastError = ""
-                while !Task.isCancelled {
-                    do {
-                        try await refresh(client)
-                        lastError = ""
-                    } catch {
-                        if lastError != "\(error)" { logger.warning("the masters' names cannot be read: \(error)") }
-                        lastError = "\(error)"
-                    }
-                    do { try await Beat.sleep(atMost: Self.period) } catch { return }
-                }
+        task.begin { [self] in
+            await Periodic(every: Self.period).run {
+                try await refresh(client)
+            } onNewFailure: {
+                logger.warning("the masters' names cannot be read: \($0)")
             }
         }
     }
 
     package func stop() {
-        task.withLock { $0?.cancel() }
+        task.end()
         observer.withLock { $0 = nil }
     }
 

@@ -10,11 +10,17 @@
 ///     }
 package struct Periodic: Sendable {
     private let period: Duration
+    private let pausesFirst: Bool
 
-    package init(every period: Duration) { self.period = period }
+    /// With `pausesFirst`, the first round waits for a period too.
+    package init(every period: Duration, pausesFirst: Bool = false) {
+        self.period = period
+        self.pausesFirst = pausesFirst
+    }
 
     /// Repeats a round that cannot fail, until the task is cancelled.
     package func run(isolation: isolated (any Actor)? = #isolation, _ round: () async -> Void) async {
+        if pausesFirst { do { try await Beat.sleep(atMost: period) } catch { return } }
         while !Task.isCancelled {
             await round()
             do { try await Beat.sleep(atMost: period) } catch { return }

@@ -10,7 +10,7 @@ package struct Wait: Sendable {
     private static let firstNotice: Duration = .seconds(3)
     private static let noticeIntervalMin: Duration = .seconds(12)
 
-    private let limit: Duration
+    package let limit: Duration
     private let pause: Duration
     /// Gets the seconds waited so far: after 3 s, and then at growing intervals.
     package var onLongWait: (@Sendable (_ seconds: Int) -> Void)?
@@ -50,6 +50,7 @@ package struct Wait: Sendable {
     }
 
     /// As `until`, for a caller that is not asynchronous. It blocks the thread.
+    @discardableResult
     package func blocking(until isDone: () throws -> Bool) rethrows -> Bool {
         var progress = Progress()
         while try !isDone() {
@@ -57,6 +58,11 @@ package struct Wait: Sendable {
             usleep(UInt32(pause / .microseconds(1)))
         }
         return true
+    }
+
+    /// Returns when the task is cancelled.
+    package static func untilCancelled() async {
+        while true { do { try await Task.sleep(for: .seconds(3600)) } catch { return } }
     }
 
     private struct Progress {

@@ -3,7 +3,6 @@
 import API
 import APIClient
 import ChaosCore
-import NIOCore
 import NetHTTP
 import Synchronization
 
@@ -78,7 +77,7 @@ package final class AddressClient: Sendable {
         do {
             let client: RESTClient = try connect()
             defer { Task { await client.shutdown() } }
-            let status: JSON = try JSON.parse(Array(try await client.raw("GET", "/tern/status").body.readableBytesView))
+            let status: JSON = try await client.raw("GET", "/tern/status").json
             guard let holder = status["name"]?.string else { throw DrillError("the answer names no master") }
             // A master tells its status alone, but needs a majority for this.
             _ = try await client.get(.jobs, namespace: Canary.namespace, name: Canary.name)

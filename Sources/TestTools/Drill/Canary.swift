@@ -4,6 +4,7 @@ import API
 import APIClient
 import NIOCore
 import NetHTTP
+import Polling
 
 package struct DrillError: Error, CustomStringConvertible {
     package let description: String
@@ -74,7 +75,7 @@ package struct Canary: Sendable {
         let mark: JSON = .string(String(UInt64.random(in: 0 ... .max), radix: 16))
         var marked: JSON = object
         marked["metadata", "annotations"] = [name: mark]
-        return try await Repetition.answer {
+        return try await Wait.forAnswer {
             do throws(StatusError) {
                 return try await client.create(resource, namespace: namespace, marked)
             } catch {
@@ -104,16 +105,9 @@ package struct Canary: Sendable {
         }
         let deadline: ContinuousClock.Instant = .now + .seconds(90)
         for (pod, place) in zip(pods, places) {
-            while true {
-                do {
-                    _ = try await count(of: pod)
-                    break
-                } catch {
-                    guard .now < deadline else {
-                        throw DrillError("the canary on \(place.node) does not work: \(error)")
-                    }
-                    try await Task.sleep(for: .milliseconds(300))
-                }
+            let wait = Wait(deadline - .now, every: .milliseconds(300))
+            do { _ = try await wait.insist { try await count(of: pod) } } catch  where !(error is CancellationError) {
+                throw DrillError("the canary on \(place.node) does not work: \(error)")
             }
         }
     }

@@ -41,12 +41,12 @@ package final class DrillRun {
                 }
             })
         try await canary.start(at: places, image: image)
-        try await Repetition.answer { try await registers.prepare() }
+        try await Wait.forAnswer { try await registers.prepare() }
         tasks.append(Task { [registers] in await registers.run() })
         if let address { tasks.append(Task { [journal] in await address.run(journal) }) }
         try await Task.sleep(for: .seconds(2))
         _ = try await addressHolder()
-        requests = try await Repetition.answer { try await canary.counts() }
+        requests = try await Wait.forAnswer { try await canary.counts() }
     }
 
     /// From now on, a step fails if one of the probes fails for more than `outageMax` milliseconds.

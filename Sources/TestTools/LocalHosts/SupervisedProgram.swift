@@ -2,6 +2,7 @@
 // form a process group, so signals stand in for a host's power cut and freeze. It needs no privilege.
 import Glibc
 import NodeSetup
+import Polling
 import System
 
 package struct SupervisedProgram: Sendable {
@@ -27,13 +28,13 @@ package struct SupervisedProgram: Sendable {
     package func setFrozen(_ isWanted: Bool) {
         guard let pid else { return }
         Glibc.kill(-pid, isWanted ? SIGSTOP : SIGCONT)
-        Self.wait(milliseconds: Self.signalMillisecondsMax) { isFrozen == isWanted }
+        Wait(.milliseconds(Self.signalMillisecondsMax), every: .milliseconds(10)).blocking { isFrozen == isWanted }
     }
 
     /// Asks the program to end, and kills it after `graceSeconds`.
     package func stop(graceSeconds: Int) {
         if let pid { Glibc.kill(pid, SIGTERM) }
-        Self.wait(milliseconds: graceSeconds * 1000) { pid == nil }
+        Wait(.milliseconds(graceSeconds * 1000), every: .milliseconds(10)).blocking { pid == nil }
         kill()
     }
 
@@ -44,7 +45,9 @@ package struct SupervisedProgram: Sendable {
             let members = Files.names(in: "/proc").filter {
                 pid_t($0) != nil && Self.fields(ofProcess: $0).dropFirst(2).first == "\(pid)"
             }
-            Self.wait(milliseconds: Self.signalMillisecondsMax) { members.allSatisfy(Self.hasEnded) }
+            Wait(.milliseconds(Self.signalMillisecondsMax), every: .milliseconds(10)).blocking {
+                members.allSatisfy(Self.hasEnded)
+            }
         }
         unlink(pidFile)
     }
@@ -59,11 +62,6 @@ package struct SupervisedProgram: Sendable {
         do throws(FileError) {
             return try Files.text("/proc/\(process)/stat").split(separator: ")").last?.split(separator: " ") ?? []
         } catch { return [] }
-    }
-
-    private static func wait(milliseconds: Int, until isDone: () -> Bool) {
-        let deadline = monotonicMilliseconds() + milliseconds
-        while !isDone() && monotonicMilliseconds() < deadline { usleep(10_000) }
     }
 
     /// `$0` is the pid file, and the rest the command. The shell first waits until the file has its PID, so that an

@@ -41,18 +41,17 @@ final class Correspondent: Sendable {
 
     /// Runs until the task is cancelled. `round` carries out the orders, and returns the report.
     func run(_ round: @escaping @Sendable (NodeProxyOrders) -> NodeProxyReport) async throws {
-        try await Repeater.run { () -> (written: NodeProxyReport, error: String) in
+        try await Repeater.run { () -> (written: NodeProxyReport, failure: LastingFailure) in
             UrgentLoop.raiseThreadPriority()
-            return (NodeProxyReport(), "")
+            return (NodeProxyReport(), LastingFailure())
         } step: { [self] last in
             do {
                 let (orders, successor) = (try files.orders(), try successor())
                 state.withLock { ($0.orders, $0.successor) = (orders, successor) }
                 try write(round(orders), after: &last.written)
-                last.error = ""
+                last.failure.end()
             } catch {
-                if last.error != "\(error)" { logger.error("the node proxy has no contact with its worker: \(error)") }
-                last.error = "\(error)"
+                if last.failure.isNew(error) { logger.error("the node proxy has no contact with its worker: \(error)") }
             }
             return Self.interval
         }

@@ -16,6 +16,7 @@ import NetPKI
 import NetworkAgents
 import NodeSetup
 import NodeTrials
+import Polling
 import ServiceRules
 import Synchronization
 import System
@@ -223,7 +224,7 @@ package final class ProxyNode: Sendable {
     private func serveStatus(_ services: ServiceAgent) async throws {
         while !services.hasSynced { try await Task.sleep(for: .milliseconds(10)) }
         let servers = await ProxyStatus.start(configuration, services, correspondent, group, logger)
-        await Self.awaitCancellation()
+        await Wait.untilCancelled()
         for server in servers { await server.stop(grace: .milliseconds(100)) }
     }
 
@@ -236,12 +237,8 @@ package final class ProxyNode: Sendable {
     }
 
     private func reportAddresses(_ client: RESTClient) async throws {
-        guard let taken = announcer?.taken else { return await Self.awaitCancellation() }
+        guard let taken = announcer?.taken else { return await Wait.untilCancelled() }
         try await taken.keepReporting(configuration.name, client, logger)
-    }
-
-    private static func awaitCancellation() async {
-        while true { do { try await Task.sleep(for: .seconds(3600)) } catch { return } }
     }
 
     private func carryOut(_ orders: NodeProxyOrders, _ services: ServiceAgent) -> NodeProxyReport {

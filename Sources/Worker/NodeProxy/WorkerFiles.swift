@@ -25,13 +25,12 @@ struct WorkerFiles: Sendable {
         var (loaded, seen, readAt): ([String], [FileIdentity?], ContinuousClock.Instant) = (loaded, [], .now)
         let files = configuration.files
         let paths = [files.authority, files.certificate, files.key, files.servingCertificate, configuration.mastersFile]
-        while true {
+        await Periodic(every: Self.interval).run {
             if case let present = paths.map(FileIdentity.init), present != seen || .now - readAt > Self.rereadInterval {
                 (seen, readAt) = (present, .now)
                 balancer.replace(Self.masters(configuration))
                 do { try reload(&loaded) } catch { logger.warning("the node's certificates are unreadable: \(error)") }
             }
-            do { try await Beat.sleep(atMost: Self.interval) } catch { return }
         }
     }
 

@@ -2,6 +2,7 @@
 import CLinux
 import Glibc
 import NodeSetup
+import Polling
 import Synchronization
 
 package enum Repeater {
@@ -27,9 +28,7 @@ package enum Repeater {
                 usleep(UInt32(max(0, (next - .now) / .microseconds(1))))
             }
         }
-        while true {
-            do { try await Task.sleep(for: .seconds(3600)) } catch { return }
-        }
+        await Wait.untilCancelled()
     }
 
     private static func startThread(_ body: @escaping () -> Void) throws(WorkerError) {

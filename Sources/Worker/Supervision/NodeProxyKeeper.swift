@@ -24,7 +24,6 @@ package actor NodeProxyKeeper {
     private var pid: pid_t?
     private var pulse: NodeProxyPulse = NodeProxyPulse()
     private var copiedLogLines: Int64 = 0
-    private var lastError: String = ""
 
     package init(_ configuration: WorkerConfiguration, link: NodeProxyLink, logger: Logger) {
         (self.configuration, self.link, self.logger) = (configuration, link, logger)
@@ -45,16 +44,11 @@ package actor NodeProxyKeeper {
 
     /// Runs until the task is cancelled, and leaves the node proxy running. `giveOrders` is called before each look.
     package func run(giveOrders: @Sendable (inout NodeProxyOrders) -> Void) async {
-        while true {
+        await Periodic(every: Self.interval).run {
             link.order(giveOrders)
-            do {
-                try look()
-                lastError = ""
-            } catch {
-                if lastError != "\(error)" { logger.error("the node proxy cannot be kept running: \(error)") }
-                lastError = "\(error)"
-            }
-            do { try await Beat.sleep(atMost: Self.interval) } catch { return }
+            try look()
+        } onNewFailure: {
+            logger.error("the node proxy cannot be kept running: \($0)")
         }
     }
 

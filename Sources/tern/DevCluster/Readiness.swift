@@ -73,7 +73,7 @@ struct Readiness {
         var members: [JSON] = []
         try await wait(seconds, until: "the masters tell their members", "the masters do not tell their members") {
             let response = try await client.raw("GET", "/tern/status")
-            members = try JSON.parse(Array(response.body.readableBytesView))[list: "members"]
+            members = try response.json[list: "members"]
             return response.status == 200
         }
         await client.shutdown()
@@ -147,7 +147,7 @@ struct Readiness {
         do {
             try await wait(Self.firstVerdictSeconds, until: "there is a verdict", "no verdict") {
                 let response = try await client.raw("GET", "\(Verdict.path)?format=json")
-                verdict = Verdict(try JSON.parse(Array(response.body.readableBytesView)))
+                verdict = Verdict(try response.json)
                 return verdict?.isMissing == false
             }
         } catch is CommandFailure { return nil }

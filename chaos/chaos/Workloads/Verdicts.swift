@@ -152,7 +152,7 @@ final class Verdicts: Workload {
     private static func answer(_ client: RESTClient) async -> HealthLaw.Answer? {
         do {
             let response: HTTPClientResponse = try await client.raw("GET", "/tern/health?format=json")
-            let body: JSON = try JSON.parse(Array(response.body.readableBytesView))
+            let body: JSON = try response.json
             guard body["verdict"]?.string != nil else { return nil }
             let findings: [String] = (body["findings"]?.elements ?? []).filter { $0["accepted"] != true }.map { found in
                 ["name", "subject", "evidence"].compactMap { found[$0]?.string }.joined(separator: " ")

@@ -1,10 +1,10 @@
 // The work queue of a control loop. A key is never queued twice or processed twice at the same time, and a failed key
 // is retried with exponential back-off. No I/O: the loop owns the tasks and timers.
+import Polling
 
 /// A queue of distinct keys.
 package struct KeyQueue: Sendable {
-    package static let backoffMillisecondsMin: Int64 = 10
-    package static let backoffMillisecondsMax: Int64 = 10_000
+    package static let backoffMilliseconds: Backoff<Int64> = Backoff(from: 10, upTo: 10_000)
 
     /// The keys in the order of arrival. Those before `head` have been taken.
     private var order: [String] = []
@@ -62,9 +62,7 @@ package struct KeyQueue: Sendable {
             failures[key] = nil
             return nil
         }
-        let count = failures[key, default: 0]
-        failures[key] = count + 1
-        // The back-off doubles with each failure. The shift is limited so that it cannot overflow.
-        return min(Self.backoffMillisecondsMax, Self.backoffMillisecondsMin << Int64(min(count, 20)))
+        failures[key, default: 0] += 1
+        return Self.backoffMilliseconds.pause(after: failures[key, default: 0])
     }
 }

@@ -120,7 +120,7 @@ package struct HeartbeatService: Sendable {
         guard let answer = await peers.askLeader("GET", "\(Self.relayPath)?node=\(node)") else { return .unknown }
         guard answer.status == 200 else { return [403, 404].contains(answer.status) ? .never : .unknown }
         do {
-            let time = try JSON.parse(Array(answer.body.readableBytesView))["time"]?.string
+            let time = try answer.json["time"]?.string
             return time.flatMap(Timestamp.parse).map { .at($0) } ?? .unknown
         } catch { return .unknown }
     }

@@ -1,17 +1,16 @@
 // Decides when each group of default objects is compared with the stored ones. A group that fails holds up no other.
 // Times count from the start of the term. No I/O.
+import Polling
 
 package struct RestoreSchedule: Sendable {
     /// The time between a change and the comparison. It lets a user delete an object and create its replacement, and
     /// limits the writes if another program keeps undoing ours.
     package static let grace: Duration = .seconds(4)
-    /// The pause after a failure doubles from the first to the second.
-    package static let retryMin: Duration = .milliseconds(200)
-    package static let retryMax: Duration = .seconds(30)
+    private static let backoff: Backoff<Duration> = Backoff(from: .milliseconds(200), upTo: .seconds(30))
 
     private var dueTimes: [DefaultObjects: Duration] = [:]
-    /// The last pause of each group whose last attempt has failed.
-    private var pauses: [DefaultObjects: Duration] = [:]
+    /// The groups whose last attempt has failed.
+    private var pauses: [DefaultObjects: Backoff<Duration>] = [:]
 
     /// All of `groups` are due at once.
     package init(_ groups: [DefaultObjects]) { for group in groups { dueTimes[group] = .zero } }
@@ -36,8 +35,7 @@ package struct RestoreSchedule: Sendable {
     package mutating func succeeded(_ group: DefaultObjects) { pauses[group] = nil }
 
     package mutating func failed(_ group: DefaultObjects, now: Duration) {
-        let pause = pauses[group].map { min($0 * 2, Self.retryMax) } ?? Self.retryMin
-        pauses[group] = pause
+        let pause = pauses[group, default: Self.backoff].next()
         request(group, at: now + pause)
     }
 }

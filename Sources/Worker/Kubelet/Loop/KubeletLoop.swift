@@ -168,10 +168,7 @@ package final class KubeletLoop: Sendable {
                 awaiting: executor.configuration.manifestSources))
         executor.objects.onChange { [sender] in sender.yield(.objectChanged($0)) }
         let ticker = Task { [sender, relistEvery] in
-            while !Task.isCancelled {
-                sender.yield(.pollRequested)
-                do { try await Beat.sleep(atMost: .nanoseconds(relistEvery)) } catch { return }
-            }
+            await Periodic(every: .nanoseconds(relistEvery)).run { sender.yield(.pollRequested) }
         }
         defer {
             ticker.cancel()

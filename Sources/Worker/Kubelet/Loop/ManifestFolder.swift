@@ -29,19 +29,11 @@ package struct ManifestFolder: Sendable {
     package func run() async {
         var cache = ManifestTracker()
         var reportedUIDs: [String]?
-        var lastError = ""
-        while !Task.isCancelled {
-            do {
-                let files = try await TimedFileOperation.run("read", path) { [path] in try Self.scan(path) }
-                reportedUIDs = processScan(files, &cache, reportedUIDs)
-                lastError = ""
-            } catch {
-                if "\(error)" != lastError {
-                    logger.warning("failed to read manifests", metadata: ["path": "\(path)", "error": "\(error)"])
-                }
-                lastError = "\(error)"
-            }
-            do { try await Beat.sleep(atMost: every) } catch { return }
+        await Periodic(every: every).run {
+            let files = try await TimedFileOperation.run("read", path) { [path] in try Self.scan(path) }
+            reportedUIDs = processScan(files, &cache, reportedUIDs)
+        } onNewFailure: {
+            logger.warning("failed to read manifests", metadata: ["path": "\(path)", "error": "\($0)"])
         }
     }
 

@@ -6,6 +6,7 @@ import NIOCore
 import NetHTTP
 import NetPKI
 import Pods
+import Polling
 import System
 
 package struct ManifestURL: Sendable {
@@ -30,19 +31,12 @@ package struct ManifestURL: Sendable {
     /// Runs until the task is cancelled.
     package func run() async {
         var lastBody: [UInt8]?
-        var lastError: String?
-        while !Task.isCancelled {
-            do {
-                let bytes = try await fetch()
-                if bytes != lastBody { report(try pods(bytes)) }
-                (lastBody, lastError) = (bytes, nil)
-            } catch {
-                if "\(error)" != lastError {
-                    logger.warning("failed to read manifests", metadata: ["url": "\(url)", "error": "\(error)"])
-                }
-                lastError = "\(error)"
-            }
-            do { try await Task.sleep(for: every) } catch { break }
+        await Periodic(every: every).run {
+            let bytes = try await fetch()
+            if bytes != lastBody { report(try pods(bytes)) }
+            lastBody = bytes
+        } onNewFailure: {
+            logger.warning("failed to read manifests", metadata: ["url": "\(url)", "error": "\($0)"])
         }
         await http.shutdown()
     }

@@ -5,6 +5,7 @@ import API
 import Logging
 import NodeHost
 import Pods
+import Polling
 import System
 
 /// Renews the Lease in a loop. Only one task may use it.
@@ -48,7 +49,7 @@ package struct NodeLease {
     private var isHeard: Bool = false
     /// Whether the log says that heartbeats are not confirmed.
     private var hasWarned: Bool = false
-    private var retryDelay: Nanoseconds = NodeLease.initialRetryDelay
+    private var backoff: Backoff<Nanoseconds>
     private var turnsWithoutHeartbeat: Int = 0
     /// The Node for which the Lease was last written, and the pauses since then. They stand in for a clock.
     private var written: (owner: String, age: Nanoseconds) = ("", 0)
@@ -59,6 +60,7 @@ package struct NodeLease {
     ) {
         // A fencing worker's permit rests on renewals that the log has ordered.
         self.heartbeats = fence == nil ? heartbeats : nil
+        backoff = Backoff(from: Self.initialRetryDelay, upTo: configuration.leaseRenewEvery)
         self.fence = fence
         self.configuration = configuration
         self.client = client
@@ -83,24 +85,18 @@ package struct NodeLease {
         isHeard = outcome == .confirmed
         // If busy masters got a write for each late heartbeat, they would never catch up.
         if wasHeard, !isHeard { return Self.initialRetryDelay }
-        if outcome == .unanswered { return nextRetryDelay() }
+        if outcome == .unanswered { return backoff.next() }
         if !isHeard || written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0 {
             do throws(StatusError) {
                 try await renew(owner)
                 written = (owner, 0)
             } catch {
                 logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
-                if !isHeard { return nextRetryDelay() }
+                if !isHeard { return backoff.next() }
             }
         }
-        retryDelay = Self.initialRetryDelay
+        backoff.reset()
         return configuration.leaseRenewEvery
-    }
-
-    private mutating func nextRetryDelay() -> Nanoseconds {
-        let delay: Nanoseconds = min(retryDelay, configuration.leaseRenewEvery)
-        retryDelay = 2 * delay
-        return delay
     }
 
     /// Sends a heartbeat. A renewal follows if a repeated one is refused.

@@ -8,6 +8,7 @@ import NetGRPC
 import NodeHost
 import PodStorage
 import Pods
+import Polling
 import Protobuf
 import System
 
@@ -36,7 +37,7 @@ package struct PodResources: GRPCService {
         } catch {
             return logger.error("failed to serve the pod resources API", metadata: ["error": "\(error)"])
         }
-        while !Task.isCancelled { do { try await Task.sleep(for: .seconds(3600)) } catch { break } }
+        await Wait.untilCancelled()
         await server.stop(grace: .seconds(1))
     }
 

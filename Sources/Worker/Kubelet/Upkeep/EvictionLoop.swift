@@ -45,10 +45,9 @@ final class EvictionLoop: Sendable {
         let (checks, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         // A task of its own, because evictions must not wait for the API.
         async let reporter: Void = reportClaims(after: checks)
-        while !Task.isCancelled {
+        await Periodic(every: Self.checkInterval).run {
             await check()
             signal.yield()
-            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { break }
         }
         await reporter
     }

@@ -32,8 +32,7 @@ package final class Housekeeping: Sendable {
     /// Runs until the task is cancelled.
     package func run() async {
         var round = 0
-        while !Task.isCancelled {
-            do { try await Beat.sleep(atMost: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
+        await Periodic(every: .nanoseconds(executor.configuration.housekeepingEvery), pausesFirst: true).run {
             round += 1
             _ = await loop.query { [executor] in executor.dropUnusedObjects($0) }
             await rotateLogs()

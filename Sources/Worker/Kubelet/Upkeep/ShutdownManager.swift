@@ -6,12 +6,11 @@ import Health
 import Logging
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 
 package final class ShutdownManager: Sendable {
-    private static let initialRetryDelay: Nanoseconds = .second
-    private static let maxRetryDelay: Nanoseconds = .seconds(60)
     /// Another package may change logind's limit at any time, so it is read again at this interval.
     private static let limitInterval: Duration = .seconds(60)
     /// The timeout for watching logind, which is meant never to expire.
@@ -48,17 +47,16 @@ package final class ShutdownManager: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        var retryDelay = Self.initialRetryDelay
+        var backoff = Backoff<Duration>(from: .seconds(1), upTo: .seconds(60))
         while !Task.isCancelled {
             do {
                 try await watch()
-                retryDelay = Self.initialRetryDelay
+                backoff.reset()
             } catch {
                 delay.withLock { $0 = .failure(BusError("\(error)")) }
                 logger.warning("graceful node shutdown is unavailable", metadata: ["error": "\(error)"])
             }
-            do { try await Task.sleep(for: .nanoseconds(retryDelay)) } catch { return }
-            retryDelay = min(retryDelay * 2, Self.maxRetryDelay)
+            do { try await Task.sleep(for: backoff.next()) } catch { return }
         }
     }
 

@@ -1,6 +1,7 @@
 // Pulls the images that the leader has named as this node's spare ones, one at a time. It uses only the node's own
 // credentials, because a node may read the pull secrets of its own pods alone. The collection of images treats a spare
-// image as any unused one.
+// image as any unused one. Each pull counts against the registry's rate limit, and a private image without a login is
+// tried again for ever.
 import API
 import CRI
 import Logging
@@ -19,8 +20,7 @@ struct SpareImageKeeper: Sendable {
     /// Runs until the task is cancelled.
     func run() async {
         var schedule = SpareImageSchedule()
-        while true {
-            do { try await Beat.sleep(atMost: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
+        await Periodic(every: .nanoseconds(executor.configuration.housekeepingEvery), pausesFirst: true).run {
             let wanted: SpareImages = executor.spareImages
             for image in schedule.due(wanted, now: Clock.steady()) where !Task.isCancelled {
                 let outcome = await provide(image, bytes: wanted.sizes[image] ?? 0)

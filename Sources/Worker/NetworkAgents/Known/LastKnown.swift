@@ -44,12 +44,8 @@ package final class LastKnown: Sendable {
         for collection in collections.withLock({ Array($0.values) }) {
             do { try collection.save() } catch { failure = error }
         }
-        let hasFailed = failure != nil
-        let hadFailed = isFailing.withLock { isFailing in
-            defer { isFailing = hasFailed }
-            return isFailing
-        }
+        let hadFailed = isFailing.withLock { exchange(&$0, with: failure != nil) }
         if let failure, !hadFailed { logger.error("cannot save the network's state for a restart: \(failure)") }
-        return !hasFailed
+        return failure == nil
     }
 }

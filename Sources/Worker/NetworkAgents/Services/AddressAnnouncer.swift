@@ -8,6 +8,7 @@ import KernelNetwork
 import Logging
 import NetHTTP
 import NodeSetup
+import Polling
 import Synchronization
 import System
 
@@ -153,8 +154,7 @@ private final class AnnouncerLoop {
     private var currentAddresses = AnnouncedAddresses()
     /// In milliseconds of the monotonic clock, like all times in this class.
     private var nextDeviceRefresh: Int64 = 0
-    /// The last error that was logged, so that it is not logged again; empty after a success.
-    private var lastError = ""
+    private var failure = LastingFailure()
     /// The addresses that another machine also uses, each with the time at which that was first seen, or nil once it
     /// has been reported.
     private var conflicts: [IPAddress: Int64?] = [:]
@@ -214,10 +214,9 @@ private final class AnnouncerLoop {
                         addresses: served, draining: wanted.draining, isPreferred: wanted.isPreferred,
                         impairment: wanted.impairment))
             }
-            lastError = ""
+            failure.end()
         } catch {
-            if "\(error)" != lastError { logger.error("load balancers: addresses are not announced: \(error)") }
-            lastError = "\(error)"
+            if failure.isNew(error) { logger.error("load balancers: addresses are not announced: \(error)") }
         }
     }
 

@@ -37,7 +37,7 @@ package struct FirewallAgent {
     /// Runs until the task is cancelled.
     package func run() async {
         var states = [CheckState](repeating: CheckState(), count: checks.count)
-        while !Task.isCancelled {
+        await Periodic(every: Self.checkInterval).run {
             for (i, check) in checks.enumerated() {
                 let state = states[i]
                 do {
@@ -51,7 +51,6 @@ package struct FirewallAgent {
                     states[i] = CheckState(lastLogged: text)
                 }
             }
-            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
         }
     }
 

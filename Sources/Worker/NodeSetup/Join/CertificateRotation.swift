@@ -7,6 +7,7 @@ import KernelNetwork
 import Logging
 import NetHTTP
 import NetPKI
+import Polling
 import System
 
 /// The renewal state of one certificate.
@@ -44,8 +45,8 @@ package struct Renewal: Sendable {
     /// Records a failure and schedules the next attempt with exponential back-off.
     fileprivate mutating func recordFailure(isDenial: Bool, at now: Time) {
         let limit = isDenial ? Self.backoffMax.afterDenial : Self.backoffMax.afterError
-        nextAt = now + min(limit, Self.backoffMin * (1 << min(failures, 10)))
         failures += 1
+        nextAt = now + Backoff(from: Self.backoffMin, upTo: limit).pause(after: failures)
     }
 
     /// Whether a problem may be reported again; at most once per `reportInterval`.

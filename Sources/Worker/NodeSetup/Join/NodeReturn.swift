@@ -1,6 +1,7 @@
 // Brings a worker back that was off until its certificate, or even the cluster's CA, had expired (decision 0041). The
 // masters certify its key for one more day, in which `CertificateRotation` replaces it.
 import API
+import APIClient
 import Logging
 import NIOCore
 import NetBalancer
@@ -77,7 +78,7 @@ package struct NodeReturn: Sendable {
         let leaf: String = PEMBlock(type: "CERTIFICATE", bytes: try ClientCertificate(pem: pair.certificatePEM).der)
             .text
         let response: HTTPClientResponse = try await send("POST", NodeKeys.returnPath, leaf, to: master, tls)
-        let answer: JSON = try JSON.parse(Array(response.body.readableBytesView))
+        let answer: JSON = try response.json
         guard let prolonged = answer["certificate"]?.string else {
             let advice: String =
                 response.status == 403

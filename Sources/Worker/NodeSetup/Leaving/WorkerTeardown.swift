@@ -7,6 +7,7 @@ import KernelNetwork
 import Logging
 import NodeHost
 import Pods
+import Polling
 import ServiceRules
 import System
 
@@ -90,10 +91,12 @@ package struct WorkerTeardown {
         let podShims = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
         // Send SIGTERM to the main process of each container, as a runtime does.
         for pid in ProcessTable.read().children(of: podShims) { kill(pid, SIGTERM) }
-        waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: podShims).isEmpty }
+        Wait(seconds: graceSeconds, every: .milliseconds(50)).blocking {
+            ProcessTable.read().descendants(of: podShims).isEmpty
+        }
         let containerdConfiguration = "\(dataDirectory)/containerd/config.toml"
         var leftovers: [pid_t] = []
-        waitUntil(seconds: Self.killSecondsMax) {
+        Wait(seconds: Self.killSecondsMax, every: .milliseconds(50)).blocking {
             let table = ProcessTable.read()
             let shims = table.shims(ofRuntimeAt: Containerd.socket)
             leftovers = table.processes(with: containerdConfiguration) + table.descendants(of: shims) + shims
@@ -101,11 +104,6 @@ package struct WorkerTeardown {
             return leftovers.isEmpty
         }
         return leftovers.isEmpty ? [] : ["processes do not end: \(leftovers.map(String.init).joined(separator: " "))"]
-    }
-
-    private func waitUntil(seconds: Int, _ isDone: () -> Bool) {
-        let deadline = monotonicMilliseconds() + seconds * 1000
-        while !isDone() && monotonicMilliseconds() < deadline { usleep(50_000) }
     }
 
     // MARK: - Network

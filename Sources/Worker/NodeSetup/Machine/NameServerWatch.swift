@@ -22,8 +22,7 @@ package struct NameServerWatch: Sendable {
     /// Checks for changes periodically until the task is cancelled.
     package func run() async {
         var text = reload(ifChangedFrom: nil)
-        while !Task.isCancelled {
-            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { return }
+        await Periodic(every: Self.checkInterval, pausesFirst: true).run {
             text = reload(ifChangedFrom: text)
         }
     }

@@ -5,6 +5,7 @@ import CLinux
 import Glibc
 import Logging
 import NIOCore
+import Polling
 import System
 
 /// An address on which the node proxy listens.
@@ -99,8 +100,7 @@ package struct SocketKeeper: Sendable {
 
     private func killHolder(_ pid: pid_t) {
         kill(pid, SIGKILL)
-        let deadline = monotonicMilliseconds() + Self.killWaitMilliseconds
-        while holder.pid != nil, monotonicMilliseconds() < deadline { usleep(1000) }
+        Wait(.milliseconds(Self.killWaitMilliseconds), every: .milliseconds(1)).blocking { holder.pid == nil }
         // Reap the holder in case it is a child of this process.
         _ = Subprocess.hasEnded(pid)
     }

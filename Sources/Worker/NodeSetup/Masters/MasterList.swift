@@ -51,26 +51,21 @@ package struct MasterList: Sendable {
 
     /// Refreshes the list periodically until the task is cancelled.
     package func run() async {
-        var lastError = ""
         var refreshedAt: ContinuousClock.Instant = .now - Self.refreshInterval
-        while !Task.isCancelled {
+        await Periodic(every: Self.eagerInterval).run {
             if refreshedAt + Self.refreshInterval <= .now || refreshedAt < changedAt() + Self.eagerTime {
-                do {
-                    try await refresh()
-                    (lastError, refreshedAt) = ("", .now)
-                } catch {
-                    if lastError != "\(error)" { logger.info("cannot fetch the masters' addresses: \(error)") }
-                    lastError = "\(error)"
-                }
+                try await refresh()
+                refreshedAt = .now
             }
-            do { try await Beat.sleep(atMost: Self.eagerInterval) } catch { return }
+        } onNewFailure: {
+            logger.info("cannot fetch the masters' addresses: \($0)")
         }
     }
 
     private func refresh() async throws {
         let response = try await client.raw("GET", Self.settingsPath)
         guard response.status == 200 else { throw WorkerError("status \(response.status)") }
-        let settings = try JSON.parse(Array(response.body.readableBytesView))
+        let settings = try response.json
         await onSettings(settings)
         let published = settings["masters"]?.elements.compactMap(\.string) ?? []
         let masters = published.prefix(Self.mastersMax).compactMap { Backend($0) }.sorted()

@@ -1,6 +1,7 @@
 // Finds and ends the node proxies of one worker. Beside the present one, replaced ones may still serve connections.
 import Glibc
 import Logging
+import Polling
 import System
 
 package struct NodeProxyProcesses: Sendable {
@@ -24,9 +25,8 @@ package struct NodeProxyProcesses: Sendable {
     package func endAll(_ logger: Logger) {
         let pids = all
         for pid in pids { kill(pid, SIGTERM) }
-        let deadline = monotonicMilliseconds() + Self.stopMilliseconds
         func survivors() -> [pid_t] { pids.filter { TrackedProcess.startTime(of: $0) != nil } }
-        while !survivors().isEmpty, monotonicMilliseconds() < deadline { usleep(5000) }
+        Wait(.milliseconds(Self.stopMilliseconds), every: .milliseconds(5)).blocking { survivors().isEmpty }
         for pid in survivors() { kill(pid, SIGKILL) }
         SocketKeeper(dataDirectory: dataDirectory, logger: logger).release()
     }

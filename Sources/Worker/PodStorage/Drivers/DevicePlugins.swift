@@ -8,6 +8,7 @@ import Logging
 import NIOCore
 import NetGRPC
 import Pods
+import Polling
 import Protobuf
 import Synchronization
 import System
@@ -72,8 +73,7 @@ package final class DevicePlugins: Sendable {
         } catch {
             return logger.error("failed to listen for device plugin registrations", metadata: ["error": "\(error)"])
         }
-        // Wait for the cancellation.
-        while !Task.isCancelled { do { try await Task.sleep(for: .seconds(3600)) } catch { break } }
+        await Wait.untilCancelled()
         await server.stop(grace: .seconds(1))
         for plugin in state.withLock({ $0.plugins.values.map(\.self) }) { await disconnect(plugin) }
     }

@@ -109,12 +109,11 @@ package final class DriverRegistry: Sendable {
         } catch {
             return logger.error("failed to create the plugin directories", metadata: ["error": "\(error)"])
         }
-        while !Task.isCancelled {
+        await Periodic(every: Self.checkInterval).run {
             scanSockets()
             startLimitUpdates()
             await announceAll()
             await claims.deleteStaleSlices()
-            do { try await Beat.sleep(atMost: Self.checkInterval) } catch { break }
         }
         let drivers = state.withLock { state in
             defer { state = State() }

@@ -6,6 +6,7 @@ import Glibc
 import Logging
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -233,7 +234,7 @@ package final class DriverVolumes: Sendable {
     func waitForAttachment(of volume: DriverVolume) async throws -> [String: String] {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
         let deadline = Clock.steady() &+ Self.attachTimeout
-        var pollInterval = Duration.milliseconds(50)
+        var backoff = Backoff<Duration>(from: .milliseconds(50), upTo: .seconds(1))
         // Report the volume as in use before checking the attachment, so that it cannot be detached in between (see
         // `AttachedVolume`).
         var node = try await writeVolumesInUse()
@@ -248,8 +249,7 @@ package final class DriverVolumes: Sendable {
             guard Clock.steady() < deadline else {
                 throw VolumeError("volume \(volume.handle) is not attached for volume attachment \(name)")
             }
-            try await Task.sleep(for: pollInterval)
-            pollInterval = min(pollInterval * 2, .seconds(1))
+            try await Task.sleep(for: backoff.next())
             node = try await client.get(.nodes, namespace: nil, name: nodeName)
         }
     }

@@ -71,16 +71,10 @@ package final class LocalVolumeCleaner: Sendable {
     }
 
     private func keepSweeping() async {
-        var hasFailed: Bool = false
-        while true {
-            do {
-                try await store.sweep(now: Timestamp.nowSeconds())
-                hasFailed = false
-            } catch {
-                if !hasFailed { logger.warning("failed to erase kept volumes", metadata: ["error": "\(error)"]) }
-                hasFailed = true
-            }
-            do { try await Beat.sleep(atMost: Self.sweepInterval) } catch { return }
+        await Periodic(every: Self.sweepInterval).run {
+            try await store.sweep(now: Timestamp.nowSeconds())
+        } onNewFailure: {
+            logger.warning("failed to erase kept volumes", metadata: ["error": "\($0)"])
         }
     }
 

@@ -8,6 +8,7 @@ import NIOCore
 import NetHTTP
 import NodeSetup
 import NodeTrials
+import Polling
 import System
 
 package struct NodeFence: Sendable {
@@ -38,9 +39,7 @@ package struct NodeFence: Sendable {
     private static func endGuard(_ signal: Int32) -> Bool {
         let process: TrackedProcess = TrackedProcess(pidFile: pidFile)
         if let pid = process.pid { kill(pid, signal) }
-        let deadline: Int = monotonicMilliseconds() + 5000
-        while process.pid != nil, monotonicMilliseconds() < deadline { usleep(5000) }
-        return process.pid == nil
+        return Wait(seconds: 5, every: .milliseconds(5)).blocking { process.pid == nil }
     }
 
     /// Runs until the task is cancelled. The guard stays.

@@ -93,14 +93,13 @@ package actor ContainerdKeeper {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        while true {
-            do { try await Beat.sleep(atMost: Self.tick) } catch { return }
+        await Periodic(every: Self.tick, pausesFirst: true).run {
             if !exists() {
                 await act(on: .absent)
             } else if now >= askAt {
                 let sight: RuntimeSupervision.Sight = await ask()
                 // A worker that cannot connect learns nothing about containerd.
-                if sight == .silent, Files.lacksDescriptors { continue }
+                if sight == .silent, Files.lacksDescriptors { return }
                 await act(on: sight)
                 if sight == .well { await followUpgrades() }
                 rotateLog()

@@ -7,6 +7,7 @@ import FoundationEssentials
 import Glibc
 import Machine
 import Operations
+import Polling
 import Program
 import System
 
@@ -18,7 +19,7 @@ final class AdoptionSite {
 
     let kubeadm: KubeadmMachine
     let services: MachineServices
-    let patience: Patience
+    let patience: Wait
     let dataDirectory: String
     private let lock: Int32
     private var clients: [ControlMachine: PlaneClient] = [:]
@@ -33,7 +34,7 @@ final class AdoptionSite {
     /// The master's settings while it must not start.
     var disabledSettingsFile: String { "\(settingsFile).disabled" }
 
-    init(kubeadm: KubeadmMachine, services: MachineServices, patience: Patience) throws {
+    init(kubeadm: KubeadmMachine, services: MachineServices, patience: Wait) throws {
         (self.kubeadm, self.patience) = (kubeadm, patience)
         self.services = try services.remembering(try kubeadm.record())
         dataDirectory = self.services.dataDir

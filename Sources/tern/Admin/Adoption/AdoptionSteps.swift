@@ -57,7 +57,7 @@ package struct AdoptionSteps {
     }
 
     private func perform(_ body: (Takeover) async throws -> Void) async throws {
-        let site = try AdoptionSite(kubeadm: kubeadm, services: services, patience: Patience(seconds: waitSeconds))
+        let site = try AdoptionSite(kubeadm: kubeadm, services: services, patience: .patience(seconds: waitSeconds))
         do {
             try await body(
                 Takeover(site: site, check: AdoptionCheck(site: site, rehearsalSeconds: rehearsalSeconds)))

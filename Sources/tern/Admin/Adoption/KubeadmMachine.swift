@@ -4,6 +4,7 @@ import Adoption
 import FoundationEssentials
 import Glibc
 import Operations
+import Polling
 import Program
 import System
 
@@ -102,7 +103,7 @@ package struct KubeadmMachine {
         for component in components {
             let pod: StaticPod = try pod(component)
             let name: String = "the kubelet stops \(component.rawValue)"
-            try await Patience(seconds: Self.stopSecondsMax).wait(until: name) { () -> Bool? in
+            try await Wait.patience(seconds: Self.stopSecondsMax).wait(until: name) { () -> Bool? in
                 let running: [pid_t] = try Self.processes(pod)
                 // kube-apiserver closes its port on the kubelet's SIGTERM, but then waits for its watchers to leave.
                 if component == .apiServer, try !Self.isListening(apiPort) {
@@ -120,7 +121,7 @@ package struct KubeadmMachine {
     private func awaitStart(of components: [KubeadmComponent]) async throws {
         let pods: [StaticPod] = try components.filter { Files.exists(manifest($0)) }.map(pod)
         let overdue: Int = monotonicMilliseconds() + 1000 * Self.kubeletSeconds
-        try await Patience(seconds: Self.stopSecondsMax).wait(until: "the kubelet has started its pods") {
+        try await Wait.patience(seconds: Self.stopSecondsMax).wait(until: "the kubelet has started its pods") {
             try monotonicMilliseconds() > overdue || pods.allSatisfy { try !Self.processes($0).isEmpty } ? true : nil
         }
     }

@@ -11,6 +11,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
+import Polling
 import Program
 import System
 
@@ -65,7 +66,7 @@ final class PlaneClient {
         guard response.status == 200 else {
             throw CommandFailure("\(machine.name) answers \(response.status) to \(path)")
         }
-        return try JSON.parse(Array(response.body.readableBytesView))
+        return try response.json
     }
 
     /// Nil if the object does not exist.
@@ -81,7 +82,7 @@ final class PlaneClient {
         let response = try await http.send(
             HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/version", timeout: Self.lookTimeout))
         guard response.status == 200 else { throw CommandFailure("\(machine.name) answers \(response.status)") }
-        let version: JSON = try JSON.parse(Array(response.body.readableBytesView))
+        let version: JSON = try response.json
         return version["gitVersion"]?.string?.contains("+tern.") == true ? .tern : .kubernetes
     }
 
@@ -114,7 +115,7 @@ final class PlaneClient {
         try await plane() == wanted ? try await api.raw("GET", "/readyz").status == 200 : false
     }
 
-    func waitUntilReady(as wanted: Plane, _ patience: Patience) async throws {
+    func waitUntilReady(as wanted: Plane, _ patience: Wait) async throws {
         try await patience.wait(until: "\(wanted.rawValue) is ready on \(machine.name)") { () -> Bool? in
             try await isReady(as: wanted) ? true : nil
         }

@@ -6,6 +6,7 @@ import APIClient
 import Adoption
 import KVEtcd
 import Objects
+import Polling
 import Program
 import System
 
@@ -152,7 +153,7 @@ struct Takeover {
             try await site.announceStop(.run, record)
         }
         // The first machine may wait as long for its master, and again on its way back.
-        let patience: Patience = Patience(seconds: 2 * site.patience.seconds)
+        let patience = Wait.patience(seconds: 2 * Int(site.patience.limit.components.seconds))
         let isAdopted: Bool = try await patience.wait(until: "Tern is ready on \(record.first.name)") {
             () -> Bool? in
             if try await first.plane() == .tern { return try await first.isReady(as: .tern) ? true : nil }

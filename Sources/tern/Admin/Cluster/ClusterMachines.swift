@@ -100,7 +100,7 @@ struct ClusterMachines {
     /// Throws if a restart would start another program than the one that runs, and so carry out an upgrade unasked.
     func requireNoUpgrade(of member: MemberVersion) async throws {
         // A build that cannot be asked is not restarted either.
-        guard let facts = try await Repetition.answer({ try await facts(of: member, withInstalled: true) }) else {
+        guard let facts = try await Wait.forAnswer({ try await facts(of: member, withInstalled: true) }) else {
             return
         }
         let running = facts["running"]?.string ?? member.version.map { UpgradePlan.name($0, member.build) }

@@ -156,7 +156,7 @@ package struct ConfigRollout {
                 !touched.contains { $0.scope == member.scope }
             }
             guard waiting.count(where: { $0.role == .master }) > 1 else { return waiting }
-            let leader = try await Repetition.answer { try await flags.machines.connection.report("its leader") }.leader
+            let leader = try await Wait.forAnswer { try await flags.machines.connection.report("its leader") }.leader
             let onTrial = Set(states.filter { $0.value == .onTrial }.keys.map(\.scope))
             return waiting.map { member in
                 var member = member
@@ -193,7 +193,7 @@ package struct ConfigRollout {
     private func check(_ wanted: ClusterConfig, from stored: ClusterConfig) async throws -> Trials {
         var trials = Trials(flags: self, config: wanted, states: [:])
         var (taken, overridden): (Set<String>, [String: String]) = ([], [:])
-        for member in try await Repetition.answer({ try await machines.members() }) {
+        for member in try await Wait.forAnswer({ try await machines.members() }) {
             let (new, old) = (
                 wanted.config(of: member.scope.role, member.name), stored.config(of: member.scope.role, member.name)
             )

@@ -58,11 +58,11 @@ package struct ClusterDrill: Sendable {
     /// Throws only before the first fault.
     package func run(on target: ClusterTarget, consent: Consent) async throws -> DrillReport {
         let machines = try await ClusterMachines(target)
-        let (masters, workers) = try await Repetition.answer { try await members(onceWhole: machines) }
+        let (masters, workers) = try await Wait.forAnswer { try await members(onceWhole: machines) }
         guard masters.count >= Self.mastersMin else {
             throw CommandFailure("a drill needs three masters: this cluster has \(masters.count), and would stop")
         }
-        let address: String? = try await Repetition.answer {
+        let address: String? = try await Wait.forAnswer {
             try await machines.connection.controlPlaneNames().sharedAddress?.description
         }
         let site = Site(
@@ -131,7 +131,7 @@ package struct ClusterDrill: Sendable {
         var places: [Canary.Place] = []
         for member in members {
             let subject: String = "\(member.role.rawValue) \(member.name)"
-            guard let facts = try await Repetition.answer({ try await machines.facts(of: member) }) else {
+            guard let facts = try await Wait.forAnswer({ try await machines.facts(of: member) }) else {
                 throw CommandFailure("\(subject) runs a build without drills: tern upgrade plan")
             }
             if facts["drills"] != true, member.role == .master || workers.contains(member.name) {
@@ -232,7 +232,7 @@ package struct ClusterDrill: Sendable {
             return [[holder]]
         }
         var hosts: FaultHosts = names
-        hosts.leader = try await Repetition.answer {
+        hosts.leader = try await Wait.forAnswer {
             guard let leader = try await machines.connection.report().leader, names.masters.contains(leader) else {
                 throw CommandFailure("no master leads")
             }

@@ -1,5 +1,6 @@
 // The faults of one step of a drill, which masters and workers make themselves through `MachineControl`. They need no
-// privilege beyond the service's own, and each ends by a timer on its machine.
+// privilege beyond the service's own, and each ends by a timer on its machine. Cutting a machine off the network needs
+// Linux 5.16 there.
 import API
 import ChaosCore
 import Drill
@@ -80,7 +81,7 @@ struct RequestedFaults {
     }
 
     private func facts(of member: MemberVersion) async throws -> JSON? {
-        try await Repetition.answer { try await machines.facts(of: member) }
+        try await Wait.forAnswer { try await machines.facts(of: member) }
     }
 
     /// A successor on a busy machine can miss its turn.

@@ -74,7 +74,7 @@ struct KeyRollout {
             throw Status.failure("", "status \(response.status)", code: response.status)
         }
         guard response.status == 200,
-            let keys = [ClusterKey: KeyFacts](try JSON.parse(Array(response.body.readableBytesView))["keys"] ?? [:])
+            let keys = [ClusterKey: KeyFacts](try response.json["keys"] ?? [:])
         else { throw CommandFailure("\(master.name) answers \(response.status)") }
         return (keys, ready.status == 200)
     }
@@ -155,7 +155,7 @@ struct KeyRollout {
         let response = try await withClient(master) {
             try await $0.raw("POST", target, body: ByteBuffer(bytes: files.serialized()))
         }
-        let json = try JSON.parse(Array(response.body.readableBytesView))
+        let json = try response.json
         guard response.status == 200 else {
             throw CommandFailure(
                 "\(master.name) refuses the keys: \(json["error"]?.string ?? "status \(response.status)")")

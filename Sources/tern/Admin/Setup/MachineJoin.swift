@@ -174,7 +174,7 @@ package struct MachineJoin {
         guard response.status == 200 else {
             throw CommandFailure("the masters do not tell the cluster's settings: they answer \(response.status)")
         }
-        let cluster = ClusterSettings(try JSON.parse(Array(response.body.readableBytesView)))
+        let cluster = ClusterSettings(try response.json)
         // A running cluster cannot change its ranges, and must be able to replace its machines.
         if let overlap = try MachineAddress.overlap(with: "\(cluster.podNetwork),\(cluster.serviceNetwork)") {
             printError("warning: \(overlap), so this machine cannot reach both. Give that network other addresses")
@@ -197,7 +197,7 @@ package struct MachineJoin {
             let reason: String = ClusterConnection.message(response) ?? "status \(response.status)"
             throw CommandFailure("the masters do not tell this worker's flags: \(reason)")
         }
-        return try MachineConfig(try JSON.parse(Array(response.body.readableBytesView)))
+        return try MachineConfig(try response.json)
     }
 
     /// Starts the worker. With `hasNewCertificates`, a running worker is restarted so that it reads them.

@@ -211,7 +211,7 @@ struct MasterJoin {
                         method: "GET", endpoint: HTTPEndpoint(host: server.host, port: server.port, isSecure: true),
                         target: path, headers: [("authorization", "Bearer \(token)"), ("accept", "application/json")],
                         timeout: .seconds(10)))
-                let json = try JSON.parse(Array(response.body.readableBytesView))
+                let json = try response.json
                 guard response.status == 200, let text = json["data", MasterTicket.member]?.string else {
                     lastError = "\(server) refuses the token: \(json["message"]?.string ?? "status \(response.status)")"
                     continue

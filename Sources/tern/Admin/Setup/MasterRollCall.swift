@@ -1,6 +1,7 @@
 // Asks the listed masters in rounds, until `Founding` decides to found or to join. It looks their names up in each
 // round, because the records of new machines may appear late. It changes nothing on any machine.
 import API
+import APIClient
 import KernelNetwork
 import Logging
 import NIOCore
@@ -127,7 +128,7 @@ struct MasterRollCall: Sendable {
                 target: "\(FoundingAnswer.path)?token=\(secret.tokenID)&nonce=\(nonce)", timeout: Self.answerTimeout)
             request.responseBytesMax = Self.answerBytesMax
             let response: HTTPClientResponse = try await http.send(request)
-            let body: JSON = response.status == 200 ? try JSON.parse(Array(response.body.readableBytesView)) : [:]
+            let body: JSON = response.status == 200 ? try response.json : [:]
             return FoundingAnswer(code: response.status, body: body, nonce: nonce, secret)
         } catch { return .silent(reason: "\(error)") }
     }

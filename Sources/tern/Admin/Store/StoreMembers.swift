@@ -5,7 +5,6 @@ import Health
 import Identity
 import KVEtcd
 import Machine
-import NIOCore
 import NetHTTP
 import NetPKI
 import Objects
@@ -71,7 +70,7 @@ package enum StoreMembers {
         let response = try await connection.client.raw(
             "POST", "/tern/transfer" + (name.map { "?to=\(percentEncode($0))" } ?? ""))
         guard response.status != 200 else { return }
-        let answer = try JSON.parse(Array(response.body.readableBytesView))
+        let answer = try response.json
         throw CommandFailure(
             answer["error"]?.string ?? answer["message"]?.string ?? "the master answers \(response.status)")
     }

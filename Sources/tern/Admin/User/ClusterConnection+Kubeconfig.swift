@@ -2,7 +2,6 @@
 // refused, because ignoring it could act with other rights or on another path than kubectl.
 import API
 import APIClient
-import NIOCore
 import NetHTTP
 import NetPKI
 import NodeSetup
@@ -57,7 +56,7 @@ extension ClusterConnection {
                 Self.message(response) ?? "\(servers[0]) answers \(response.status) to \(target)",
                 code: response.status)
         }
-        return try JSON.parse(Array(response.body.readableBytesView))
+        return try response.json
     }
 }
 

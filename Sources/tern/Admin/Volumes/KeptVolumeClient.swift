@@ -79,7 +79,7 @@ struct KeptVolumeClient: Sendable {
             let reason: String = ClusterConnection.message(response) ?? String(buffer: response.body)
             throw CommandFailure("\(node) answers \(response.status): \(reason.prefix(500))")
         }
-        return try JSON.parse(Array(response.body.readableBytesView))
+        return try response.json
     }
 }
 

@@ -1,10 +1,10 @@
 // Creates and deletes a Job's pods to match its parallelism. After a failure, new pods wait for the back-off.
 
 import API
+import Polling
 
 extension JobPlan {
-    static let backoffMillisecondsMin: Int64 = 10_000
-    static let backoffMillisecondsMax: Int64 = 600_000
+    private static let backoffMilliseconds: Backoff<Int64> = Backoff(from: 10_000, upTo: 600_000)
     /// The maximum length of a `generateName` prefix.
     private static let generatedNameMax = 58
 
@@ -102,8 +102,7 @@ extension JobPlan {
     /// failure.
     private func remainingBackoff(after failures: Int64, _ last: Int64) -> Int64 {
         guard failures > 0 else { return 0 }
-        let pause = Self.backoffMillisecondsMin << min(failures - 1, 10)
-        return max(0, last &+ min(pause, Self.backoffMillisecondsMax) &- now)
+        return max(0, last &+ Self.backoffMilliseconds.pause(after: Int(failures)) &- now)
     }
 
     /// Returns up to `count` indexes that need a pod now. An index in back-off requeues the Job instead.

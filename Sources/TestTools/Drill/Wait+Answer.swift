@@ -3,9 +3,9 @@
 import API
 import Polling
 
-package enum Repetition {
+extension Wait {
     /// Repeats `ask` until it returns, or the API refuses it. Throws the last error once `patience` has passed.
-    package static func answer<Answer>(
+    package static func forAnswer<Answer>(
         within patience: Duration = .seconds(30), _ ask: () async throws -> Answer
     ) async throws -> Answer {
         try await Wait(patience).insist(while: { !isRefusal($0) }, ask)

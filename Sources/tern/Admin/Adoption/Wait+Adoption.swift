@@ -2,13 +2,13 @@
 import Polling
 import Program
 
-struct Patience {
-    let seconds: Int
+extension Wait {
+    static func patience(seconds: Int) -> Wait { Wait(seconds: seconds, every: .milliseconds(200)) }
 
     /// Repeats `attempt` while it returns nil or throws an error that may pass. A `Refusal` ends the wait.
     @discardableResult
     func wait<Value>(until condition: String, _ attempt: () async throws -> Value?) async throws -> Value {
-        var (wait, problem) = (Wait(seconds: seconds, every: .milliseconds(200)), "")
+        var (wait, problem) = (self, "")
         wait.onLongWait = { _ in printLine("waiting until \(condition)") }
         let value: Value? = try await wait.value {
             do {
@@ -17,8 +17,8 @@ struct Patience {
             } catch let refusal as Refusal { throw refusal } catch { problem = ": \(error)" }
             return nil
         }
-        guard let value else { throw CommandFailure("waited \(seconds) s in vain until \(condition)\(problem)") }
-        return value
+        if let value { return value }
+        throw CommandFailure("waited \(limit.components.seconds) s in vain until \(condition)\(problem)")
     }
 }
 
