@@ -1,8 +1,10 @@
 // The flags that give a cluster its address ranges.
 import API
+import Controllers
 import Identity
 import MasterSetup
 import Operations
+import Polling
 import Testing
 
 @Suite struct ClusterNetworkTests {
@@ -68,6 +70,14 @@ import Testing
         #expect(
             settings.masterFlags == ["--service-cluster-ip-range", "\(Self.services),\(Self.services6)"] + cidrs
                 + ["--node-cidr-mask-size-ipv4", "25"])
+    }
+
+    @Test func `a master's settings name its grace period, and those of the last release mean the default`() {
+        var configuration = MasterConfiguration(
+            name: "m1", dataDirectory: "", identityDirectory: "", advertiseAddress: "10.0.0.11", initialCluster: [])
+        configuration.nodeLifecycle.gracePeriodMilliseconds = 50_000
+        #expect(ClusterSettings(configuration.clusterSettings.tree).failover.gracePeriod == 50_000)
+        #expect(ClusterSettings(["masters": []]).failover == FailoverTimes())
     }
 
     @Test func `joining masters get the pool of load balancers, and workers do not`() {

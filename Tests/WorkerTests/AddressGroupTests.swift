@@ -2,6 +2,7 @@
 // their beacons, with lost frames, dead and deaf workers.
 import API
 import KernelNetwork
+import Polling
 import Testing
 
 /// Workers on one network, driven in steps of ten milliseconds.
@@ -78,10 +79,10 @@ private struct Lab {
         lab.groups[Lab.link(0)]?.set(AddressGroup.Offer(addresses: addresses, impairment: 6))
         lab.groups[Lab.link(1)]?.set(
             AddressGroup.Offer(addresses: addresses, isPreferred: isOtherPreferred, impairment: 4))
-        try lab.run(AddressGroup.stepAsideMilliseconds + 500)
+        try lab.run(FailoverTimes.Address.stepAside + 500)
         #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(1)] })
         lab.groups[Lab.link(1)] = nil
-        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
+        try lab.run(FailoverTimes.Address.peerTimeout + 50)
         #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(0)] })
     }
 
@@ -110,7 +111,7 @@ private struct Lab {
         try lab.run(50)
         #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(2)] })
         lab.groups[Lab.link(2)] = nil
-        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
+        try lab.run(FailoverTimes.Address.peerTimeout + 50)
         let shared = lab.holders(addresses)
         #expect(shared.values.allSatisfy { $0.count == 1 })
         try lab.run(2000)
@@ -128,7 +129,7 @@ private struct Lab {
         for number in 0..<2 { lab.start(number, addresses) }
         lab.groups[Lab.link(0)]?.set(.init(addresses: addresses, draining: addresses))
         lab.groups[Lab.link(1)]?.set(.init(addresses: addresses, impairment: 2))
-        try lab.run(AddressGroup.stepAsideMilliseconds + 2000)
+        try lab.run(FailoverTimes.Address.stepAside + 2000)
         for _ in 0..<50 {
             try lab.run(Lab.stepMilliseconds)
             #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(0)] })
@@ -146,7 +147,7 @@ private struct Lab {
         let before = lab.holders(addresses)
         let dead = Lab.link(2)
         lab.groups[dead] = nil
-        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
+        try lab.run(FailoverTimes.Address.peerTimeout + 50)
         let after = lab.holders(addresses)
         #expect(after.values.allSatisfy { $0.count == 1 })
         for (address, holders) in before where holders != [dead] { #expect(after[address] == holders) }
@@ -175,7 +176,7 @@ private struct Lab {
         // It cannot know: on its side of the cut it is alone.
         #expect(lab.groups[Lab.link(0)]?.addresses.count == addresses.count)
         lab.cut = []
-        try lab.run(2 * AddressGroup.beaconMilliseconds)
+        try lab.run(2 * FailoverTimes.Address.beaconInterval)
         #expect(lab.holders(addresses) == before)
         #expect(before.allSatisfy { lab.announcers[$0.key] == $0.value.first })
     }
@@ -183,7 +184,7 @@ private struct Lab {
     @Test func `a worker that hears nobody keeps what it holds, and the others leave that to it`() throws {
         var lab = try lab(3)
         lab.deaf = [Lab.link(1)]
-        try lab.run(AddressGroup.peerTimeoutMilliseconds + AddressGroup.contestTimeoutMilliseconds + 500)
+        try lab.run(FailoverTimes.Address.peerTimeout + FailoverTimes.Address.contestTimeout + 500)
         #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(1)] })
         lab.deaf = []
         try lab.run(500)
@@ -207,7 +208,7 @@ private struct Lab {
     @Test func `a new worker listens before it takes addresses`() throws {
         var lab = try lab(2)
         lab.start(7, addresses)
-        try lab.run(AddressGroup.peerTimeoutMilliseconds - 20)
+        try lab.run(FailoverTimes.Address.peerTimeout - 20)
         #expect(lab.groups[Lab.link(7)]?.addresses == [])
         try lab.run(200)
         #expect(lab.holders(addresses).values.allSatisfy { $0.count == 1 })

@@ -4,6 +4,7 @@ import APIClient
 import KernelNetwork
 import NIOCore
 import NodeTrials
+import Polling
 import ServiceRules
 import System
 import TestSupport
@@ -80,6 +81,16 @@ struct PeerSilenceTests {
         let confirming = try link.play(for: 200_000).filter { $0.reported >= 4000 }
         #expect(confirming.allSatisfy { $0.time <= period + 300 })
         #expect(confirming.isEmpty == (outage < 4000))
+    }
+
+    @Test(arguments: [Int64(50_000), 200_000])
+    func `with a longer grace period, a flapping link also confirms one loss at most`(gracePeriod: Int64) throws {
+        let times = FailoverTimes(gracePeriod: gracePeriod)
+        let period = times.confirmingSilence + 8000
+        var link = Link { time, _ in time % period < 3000 ? 1 : nil }
+        link.silence.times = times
+        let confirming = try link.play(for: 3 * period).filter { $0.reported >= times.confirmingSilence }
+        #expect(!confirming.isEmpty && confirming.allSatisfy { $0.time <= period + 300 })
     }
 
     @Test func `a machine that dies after a flap is reported when its silence is longer than a flap`() throws {

@@ -2,6 +2,7 @@
 // `deactivate`, which the master calls when Raft's leadership changes.
 
 import API
+import Polling
 import Synchronization
 
 extension Caches {
@@ -68,7 +69,7 @@ package final class ControllerGroup: Sendable {
             news.reports.hear(silences, from: node, now: MonotonicClock.milliseconds)
             return news.wake
         }
-        if silences.values.contains(where: { $0 >= options.nodeLifecycle.gracePeriodMilliseconds / 2 }) { wake() }
+        if silences.values.contains(where: { $0 >= options.nodeLifecycle.times.confirmingSilence }) { wake() }
     }
 
     /// While this master leads, `tell` gets the silences of the late nodes. It gives them to `noteLate` of the others.

@@ -150,6 +150,7 @@ package struct MasterConfiguration: Sendable {
         default: (settings.nodePrefixV4, settings.nodePrefixV6) = ("\(nodePrefix)", "\(nodePrefixV6)")
         }
         settings.overlay = overlay
+        settings.failover = nodeLifecycle.times
         if etcdPort != 0 { settings.storePort = "\(etcdPort)" }
         settings.networkPolicy = "\(enforcesNetworkPolicies)"
         settings.encryptsPodTraffic = "\(encryptsPodTraffic)"

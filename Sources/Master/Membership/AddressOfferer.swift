@@ -9,6 +9,7 @@ import Logging
 import NIOCore
 import Objects
 import Operations
+import Polling
 import Serving
 import Synchronization
 import System
@@ -74,7 +75,7 @@ package final class AddressOfferer: Sendable {
         guard isDue else { return }
         let offer: AddressOffer? = serving.names.sharedAddress.map { address in
             let serves: Bool = !hangs && replica.outage == nil && replica.hasJoined && keys.problem == nil
-            return AddressOffer(address, end: serves ? now + AddressOffer.milliseconds : 0)
+            return AddressOffer(address, end: serves ? now + Int(FailoverTimes.Address.offer) : 0)
         }
         state.withLock { if !$0.timers.isEmpty { publish(offer, &$0) } }
     }

@@ -1,10 +1,11 @@
 // A replica that follows the loss of a node should start without a registry. So one node without a replica of its
 // workload keeps the images, and such nodes come first for some minutes after a loss. No I/O.
 import API
+import Polling
 
 extension Snapshot {
-    /// Replacements are created within this time of a node's loss: at once, or after the default toleration of 300 s.
-    private static let replacementSeconds: Double = 360
+    /// Replacements are created within this time of a node's loss: at once, or after the default toleration.
+    private static let replacementSeconds: Double = Double(FailoverTimes.toleration / 1000 + 60)
 
     /// The slots among which the scores decide.
     func preparedSlots(for pod: SchedulingPod, among feasible: [Int]) -> [Int] {

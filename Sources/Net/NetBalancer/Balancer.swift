@@ -7,30 +7,26 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetConnections
+import Polling
 import Synchronization
 
+/// `FailoverTimes.Balancer` explains the defaults that come from it.
 package struct BalancerConfiguration: Sendable {
-    package var connectTimeout: TimeAmount = .milliseconds(500)
+    package var connectTimeout: TimeAmount = .milliseconds(FailoverTimes.Balancer.connectTimeout)
     /// The time for a connection while no backend answers its probes quickly, as over a slow link.
     package var connectTimeoutMax: TimeAmount = .seconds(3)
     /// A connection that has waited this long for a failed backend is closed when that backend answers again. TCP would
     /// repeat its lost bytes only many seconds later.
     package var stalledConnectionMax: TimeAmount = .seconds(4)
-    /// Time between rounds of probes while every backend is active and no client waits for one.
-    package var idleProbeInterval: TimeAmount = .seconds(1)
-    /// Time between rounds while a backend is failed or recovering.
-    package var probeInterval: TimeAmount = .milliseconds(300)
-    /// A backend that leaves a client waiting for this long is probed at once.
-    package var silenceMax: TimeAmount = .milliseconds(150)
+    package var idleProbeInterval: TimeAmount = .milliseconds(FailoverTimes.Balancer.idleProbeInterval)
+    package var probeInterval: TimeAmount = .milliseconds(FailoverTimes.Balancer.probeInterval)
+    package var silenceMax: TimeAmount = .milliseconds(FailoverTimes.Balancer.silenceMax)
     /// Time between rounds while clients may wait at a backend that is cut off.
     package var urgentProbeInterval: TimeAmount = .milliseconds(40)
-    /// The probe timeout. It is raised while all backends are slow: see `AdaptiveProbeTimeout`. A master's
-    /// `ServiceRecord` relies on this default and on that of `probeFailuresMax`.
-    package var probeTimeout: TimeAmount = .milliseconds(300)
+    package var probeTimeout: TimeAmount = .milliseconds(FailoverTimes.Balancer.probeTimeout)
     /// The upper limit of the raised probe timeout.
     package var probeTimeoutMax: TimeAmount = .seconds(3)
-    /// Failed probes in a row after which a backend counts as failed.
-    package var probeFailuresMax = 2
+    package var probeFailuresMax = FailoverTimes.Balancer.probeFailuresMax
     /// The limit on the connections from this machine.
     package var connectionsMax = 10_000
     /// The limit on the connections from all other hosts and pods together; a single host gets at most half. It must

@@ -1,6 +1,8 @@
 // Workers and masters share this label, these times and these annotations of a node's Lease, so that a pod can leave a
-// silent node and never runs twice. Decision 0042 has the reasoning. Times are nanoseconds.
+// silent node and never runs twice. Decision 0042 has the reasoning. The times are those of `FailoverTimes`, in
+// nanoseconds.
 import API
+import Polling
 
 package enum FenceTerms {
     /// Workers that fence have this label, with the value `true`. A pod opts in by selecting it.
@@ -9,16 +11,11 @@ package enum FenceTerms {
     package static let vouchPath: String = "/tern/vouch"
 
     static let second: Int64 = 1_000_000_000
-    /// A renewal, or a round of vouching, lets the pods run for so long from its start.
-    package static let permit: Int64 = 20 * second
-    /// The longest timeout that the watchdog may have.
-    package static let watchdogSeconds: Int32 = 6
-    /// Masters count a permit so long, because clocks differ in speed.
-    static let window: Int64 = permit + second
-    /// A guard may stall for one timeout between its look at the permit and its sign to the watchdog.
-    static let wait: Int64 = window + 2 * Int64(watchdogSeconds) * second
-    /// A worker without a renewal for so long has lost the masters.
-    static let contactMax: Int64 = 6 * second
+    package static let watchdogSeconds: Int32 = Int32(FailoverTimes.Fencing.watchdog / 1000)
+    package static let permit: Int64 = FailoverTimes.Fencing.permit * second / 1000
+    static let window: Int64 = FailoverTimes.Fencing.window * second / 1000
+    static let wait: Int64 = FailoverTimes.Fencing.wait * second / 1000
+    static let contactMax: Int64 = FailoverTimes.Fencing.contactMax * second / 1000
     static let witnessesMax: Int = 4
 
     /// So many of its witnesses must vouch for a worker. With it, they are a majority.

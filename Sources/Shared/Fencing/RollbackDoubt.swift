@@ -16,6 +16,7 @@ package struct RollbackDoubt: Sendable {
 
     /// nil if the stored `lease` gives no reason. `acknowledged` is the version of the last renewal before it was read.
     /// A process that has none may itself come from a snapshot, so it doubts a Lease that is old enough for a move.
+    /// A power cut of the whole cluster looks the same. A snapshot with the machine's memory goes unnoticed.
     package init?(_ lease: JSON, acknowledged: Int64?, now: Int64, wallTime: Int64) {
         if let acknowledged {
             guard let version = Int64(lease.resourceVersion), version < acknowledged else { return nil }

@@ -1,8 +1,11 @@
 // One machine's part in an address that the masters share. They elect its holder by beacons, as workers do for load
 // balancers. The holder keeps it while it can serve, so that a master's return breaks no connection. Not thread-safe.
+// When the address leaves a stalled master, nothing closes that master's connections: a waiting client notices only
+// when it sends again or times out, and a command over SPDY can end with status 0 and a part of its output.
 import API
 import CLinux
 import Glibc
+import Polling
 
 package final class SharedAddress {
     package struct Problem: Error, CustomStringConvertible {
@@ -17,9 +20,6 @@ package final class SharedAddress {
         /// The caller leaves, and makes a new `SharedAddress`.
         case changed
     }
-
-    /// The kernel takes the address from a process that was killed or hangs.
-    private static let lifetimeSeconds: UInt32 = 3
 
     package let address: IPAddress
     private let ownAddress: IPAddress
@@ -92,7 +92,7 @@ package final class SharedAddress {
         }
         let ready: AddressGroup.Ready = group.advance(now: now)
         if !ready.taken.isEmpty || (isHeld && now >= nextRefresh) {
-            try LocalAddresses.add([address.description], seconds: Self.lifetimeSeconds)
+            try LocalAddresses.add([address.description], seconds: UInt32(FailoverTimes.Address.lifetime / 1000))
             nextRefresh = now + 1000
         }
         if !ready.released.isEmpty { try LocalAddresses.remove([address.description]) }

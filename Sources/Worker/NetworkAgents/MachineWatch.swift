@@ -6,25 +6,26 @@ import KernelNetwork
 import Logging
 import NodeSetup
 import NodeTrials
+import Polling
 import ServiceRules
 import Synchronization
 import System
 
 package struct MachineWatch: Sendable {
-    private static let reportInterval: Duration = .milliseconds(500)
-    /// The node proxy avoids a node for so long after this worker has last found it silent.
-    private static let orderMilliseconds: Int64 = 10_000
-
     private struct State {
         let pinger: Pinger = Pinger()
         var silence: PeerSilence
         var connections: [String: [PathAttempt]] = [:]
         var lastPause: Int64 = 0
-        var lastError: NetlinkError?
+        var failure: LastingFailure = LastingFailure()
     }
 
-    /// Whether a leader has answered a report since the last round.
-    private final class Leader: Sendable { let hasAnswered: Atomic<Bool> = Atomic(false) }
+    /// What the masters have told this worker.
+    private final class Leader: Sendable {
+        /// Whether a leader has answered a report since the last round.
+        let hasAnswered: Atomic<Bool> = Atomic(false)
+        let times: Mutex<FailoverTimes> = Mutex(FailoverTimes())
+    }
 
     private let leader: Leader = Leader()
     private let network: NetworkAgent
@@ -37,6 +38,9 @@ package struct MachineWatch: Sendable {
         _ network: NetworkAgent, _ proxy: NodeProxyLink, logger: Logger,
         report: @escaping @Sendable ([String: Int64]) async throws(StatusError) -> Void
     ) { (self.network, self.proxy, self.logger, self.report) = (network, proxy, logger, report) }
+
+    /// Uses the times that follow from the masters' flags, from the next round on.
+    package func follow(_ times: FailoverTimes) { leader.times.withLock { $0 = times } }
 
     /// Runs until the task is cancelled.
     package func run() async throws {
@@ -59,6 +63,7 @@ package struct MachineWatch: Sendable {
         let connected = state.connections.filter { _, attempts in
             attempts.contains { [.answered([]), .failed(errno: ECONNREFUSED)].contains($0.ending) }
         }
+        state.silence.times = leader.times.withLock { $0 }
         state.silence.pass(
             state.lastPause, peers, answers: state.pinger.answers(), connected: Set(connected.keys),
             hasLeader: leader.hasAnswered.exchange(false, ordering: .relaxed))
@@ -72,8 +77,7 @@ package struct MachineWatch: Sendable {
         }
         for address in round.pings {
             do { try state.pinger.ping(address) } catch {
-                if error != state.lastError { logger.error("cannot ping other nodes: \(error)") }
-                state.lastError = error
+                if state.failure.isNew(error) { logger.error("cannot ping other nodes: \(error)") }
             }
         }
         tell(state.silence.silent, returned: state.silence.returned, before: before)
@@ -87,7 +91,8 @@ package struct MachineWatch: Sendable {
         }
         for name in before.subtracting(silent).sorted() { logger.notice("Services use the pods of node \(name) again") }
         // Whole seconds keep the file from changing in each round.
-        let until: Int64 = silent.isEmpty ? 0 : Int64(monotonicMilliseconds()) / 1000 * 1000 + Self.orderMilliseconds
+        let until: Int64 =
+            silent.isEmpty ? 0 : Int64(monotonicMilliseconds()) / 1000 * 1000 + FailoverTimes.Ping.avoidance
         proxy.order { $0.silence = NodeProxyOrders.Silence(nodes: silent, returned: returned, until: until) }
     }
 
@@ -103,7 +108,7 @@ package struct MachineWatch: Sendable {
                     }
                     leader.hasAnswered.store(true, ordering: .relaxed)
                 }
-                do { try await Task.sleep(for: Self.reportInterval) } catch { return }
+                do { try await Task.sleep(for: .milliseconds(FailoverTimes.Ping.reportInterval)) } catch { return }
             }
         }
     }

@@ -3,6 +3,7 @@
 // that is starved of CPU becomes more patient. No I/O.
 import API
 import KernelNetwork
+import Polling
 
 /// Another node, as a worker pings it.
 package struct WatchedPeer: Hashable, Sendable {
@@ -41,7 +42,7 @@ package struct PeerSilence: Sendable {
     package struct Round: Sendable {
         package var pings: [IPAddress] = []
         package var connections: [WatchedPeer] = []
-        package var pauseMilliseconds: Int64 = PeerSilence.steadyInterval
+        package var pauseMilliseconds: Int64 = FailoverTimes.Ping.interval
     }
 
     /// A machine that answers again may have rebooted, and only the masters can tell which of its pods are left.
@@ -64,35 +65,27 @@ package struct PeerSilence: Sendable {
         var comeback: Comeback?
     }
 
-    /// The time between pings to a machine that answers, to one that has missed a ping, and to one that never answers.
-    private static let (steadyInterval, doubtInterval, unprovenInterval): (Int64, Int64, Int64) = (300, 100, 1500)
-    private static let silentAfter: Int64 = 1000
+    private typealias Ping = FailoverTimes.Ping
     private static let connectionInterval: Int64 = 1000
-    /// The leader hears of a silence for so long. That outlasts an election, and the brake for a dozen lost nodes.
-    private static let reportedMax: Int64 = 120_000
-    /// A silence of this length that ends is a flap: a quick replacement would have been in vain. For `flapMemory`, the
-    /// leader then hears only of longer silences of that machine.
-    private static let flap: Range<Int64> = 2000..<18_000
-    private static let flapMemory: Int64 = 300_000
-    /// A leader that answers within the first time has kept the endpoints current. Another one gets the second for that.
-    private static let (leaderWait, judgementWait): (Int64, Int64) = (3000, 15_000)
 
+    /// The masters' flags decide which silence is a flap.
+    package var times: FailoverTimes = FailoverTimes()
     private var clock: Int64 = 0
     private var tracks: [String: Track] = [:]
 
     /// `silent` are the nodes that an earlier process of this worker has found silent.
     package init(silent: Set<String> = []) {
-        for name in silent { tracks[name] = Track(answeredAt: -Self.reportedMax - 1) }
+        for name in silent { tracks[name] = Track(answeredAt: -Ping.reportedMax - 1) }
     }
 
     /// The nodes whose pods this node should avoid.
     package var silent: Set<String> {
-        Set(tracks.filter { age($0.value) >= Self.silentAfter || $0.value.comeback != nil }.keys)
+        Set(tracks.filter { age($0.value) >= Ping.silent || $0.value.comeback != nil }.keys)
     }
 
     /// Those of `silent` that answer again. Their pods are better than those of the others.
     package var returned: Set<String> {
-        Set(tracks.filter { age($0.value) < Self.silentAfter && $0.value.comeback != nil }.keys)
+        Set(tracks.filter { age($0.value) < Ping.silent && $0.value.comeback != nil }.keys)
     }
 
     /// Whether the caller should send a report although it may be empty, to learn whether there is a leader.
@@ -103,9 +96,9 @@ package struct PeerSilence: Sendable {
     /// The milliseconds of the silences that the leader should hear of.
     package var reported: [String: Int64] {
         tracks.compactMapValues { track in
-            let isSteady: Bool = track.flappedAt.map { clock - $0 > Self.flapMemory } ?? true
-            let shortest: Int64 = isSteady ? Self.silentAfter : Self.flap.upperBound
-            return (shortest...Self.reportedMax).contains(age(track)) ? age(track) : nil
+            let isSteady: Bool = track.flappedAt.map { clock - $0 > Ping.flapMemory } ?? true
+            let shortest: Int64 = isSteady ? Ping.silent : times.flap.upperBound
+            return age(track) >= shortest && age(track) <= Ping.reportedMax ? age(track) : nil
         }
     }
 
@@ -116,17 +109,17 @@ package struct PeerSilence: Sendable {
         _ milliseconds: Int64, _ peers: [WatchedPeer], answers: Set<IPAddress>, connected: Set<String>, hasLeader: Bool
     ) {
         let proven: [Track] = tracks.values.filter { $0.answeredAt != nil }
-        let isAlone: Bool = proven.count > 1 && proven.allSatisfy { age($0) >= Self.silentAfter }
+        let isAlone: Bool = proven.count > 1 && proven.allSatisfy { age($0) >= Ping.silent }
         var next: [String: Track] = [:]
         for peer in peers {
             var track: Track = tracks[peer.name] ?? Track()
             track.isExcused = track.isExcused || isAlone
             track.comeback = track.comeback.flatMap { advance($0, hasLeader: hasLeader) }
             let address: IPAddress? = peer.addresses.first(where: answers.contains)
-            if address != nil || (connected.contains(peer.name) && age(track) >= 2 * Self.steadyInterval) {
-                if !track.isExcused, age(track) >= Self.flap.lowerBound {
+            if address != nil || (connected.contains(peer.name) && age(track) >= Ping.missed) {
+                if !track.isExcused, age(track) >= times.flap.lowerBound {
                     track.comeback = .awaitsLeader(since: clock)
-                    if Self.flap.contains(age(track)) { track.flappedAt = clock }
+                    if times.flap.contains(age(track)) { track.flappedAt = clock }
                 }
                 (track.answeredAt, track.answering, track.isExcused) = (address.map { _ in clock }, address, false)
             }
@@ -138,7 +131,7 @@ package struct PeerSilence: Sendable {
     private func advance(_ comeback: Comeback, hasLeader: Bool) -> Comeback? {
         switch comeback {
         case .awaitsLeader(let since) where hasLeader:
-            clock - since <= Self.leaderWait ? nil : .awaitsJudgement(until: clock + Self.judgementWait)
+            clock - since <= Ping.leaderWait ? nil : .awaitsJudgement(until: clock + Ping.judgementWait)
         case .awaitsJudgement(let until) where clock >= until: nil
         default: comeback
         }
@@ -148,10 +141,10 @@ package struct PeerSilence: Sendable {
         var round = Round()
         for peer in peers {
             var track: Track = tracks[peer.name] ?? Track()
-            let hasMissed: Bool = age(track) >= 2 * Self.steadyInterval
-            let isDoubted: Bool = hasMissed && age(track) < Self.silentAfter
+            let hasMissed: Bool = age(track) >= Ping.missed
+            let isDoubted: Bool = hasMissed && age(track) < Ping.silent
             let interval: Int64 =
-                isDoubted ? Self.doubtInterval : track.answeredAt == nil ? Self.unprovenInterval : Self.steadyInterval
+                isDoubted ? Ping.doubtInterval : track.answeredAt == nil ? Ping.unprovenInterval : Ping.interval
             if isDue(track.pingedAt, every: interval) {
                 let known: [IPAddress] = peer.addresses.filter { $0 == track.answering }
                 round.pings += hasMissed || track.answeredAt == nil || known.isEmpty ? peer.addresses : known
@@ -161,7 +154,7 @@ package struct PeerSilence: Sendable {
                 round.connections.append(peer)
                 track.connectedAt = clock
             }
-            if isDoubted { round.pauseMilliseconds = Self.doubtInterval }
+            if isDoubted { round.pauseMilliseconds = Ping.doubtInterval }
             tracks[peer.name] = track
         }
         return round

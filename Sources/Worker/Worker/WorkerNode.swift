@@ -17,6 +17,7 @@ import NodeHost
 import NodeSetup
 import NodeTrials
 import Pods
+import Polling
 import ProcessLog
 import ServiceRules
 import Supervision
@@ -105,6 +106,7 @@ package final class WorkerNode: Sendable {
         let containerd = makeOwnContainerd()
         try await containerd?.start()
         let kubelet = try await makeKubelet(containerd)
+        let watch = machineWatch
         logger.info("worker started", metadata: ["name": "\(configuration.name)"])
         started()
         do {
@@ -118,14 +120,14 @@ package final class WorkerNode: Sendable {
                     group.addTask { await self.fence.gate.keepReporting(self.client) }
                 }
                 if let policies = self.policies { group.addTask { await policies.run() } }
-                group.addTask { await self.makeMasterList(kubelet).run() }
+                group.addTask { await self.makeMasterList(kubelet, watch).run() }
                 if configuration.rotatesCertificates {
                     group.addTask { await self.makeCertificateRotation(kubelet.metrics).run() }
                     group.addTask { await self.nodeReturn.run() }
                 }
                 group.addTask { await proxyKeeper.run { self.giveOrders(&$0, kubelet) } }
                 group.addTask { try await self.upkeep.run() }
-                group.addTask { try await self.machineWatch.run() }
+                group.addTask { try await watch.run() }
                 group.addTask { await self.firewallAgent.run() }
                 if let containerd { group.addTask { await containerd.run() } }
                 // The first component that ends, or throws, stops all the others.
@@ -144,15 +146,18 @@ package final class WorkerNode: Sendable {
         orders.stepsAside = fence.isCutOff() || orders.isStopping
     }
 
-    /// Returns the task that polls the masters for their addresses and for the cluster's current CAs and token key.
-    private func makeMasterList(_ kubelet: Kubelet) -> MasterList {
+    /// Returns the task that polls the masters for their addresses, CAs, token key and failover times.
+    private func makeMasterList(_ kubelet: Kubelet, _ watch: MachineWatch) -> MasterList {
         let keys = KeyFollower(
             node: configuration.name, files: configuration.files, client: client, clientTLS: clientTLS,
             servingTLS: servingTLS, now: .now, logger: logger)
         return MasterList(
             file: configuration.mastersFile, client: client, logger: logger,
             changedAt: { [proxy] in proxy.mastersChangedAt },
-            onSettings: { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } })
+            onSettings: { settings in
+                watch.follow(FailoverTimes(announced: settings[FailoverTimes.settingsKey]?.int))
+                await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) }
+            })
     }
 
     private var nodeReturn: NodeReturn {
@@ -284,7 +289,7 @@ package final class WorkerNode: Sendable {
     }
 
     private var heartbeats: NodeLease.Heartbeats? {
-        guard configuration.leaseRenewSeconds > 2 else { return nil }
+        guard configuration.leaseRenewSeconds * 1000 > FailoverTimes.Heartbeat.interval else { return nil }
         return NodeLease.Heartbeats(renewEvery: configuration.leaseRenewSeconds * .second) {
             [leaseClient, name = configuration.name] () async throws(StatusError) in
             try await leaseClient.sendHeartbeat(of: name)

@@ -11,6 +11,7 @@ import NetBalancer
 import NodeSetup
 import NodeTrials
 import Operations
+import Polling
 import Program
 import System
 import Worker
@@ -70,7 +71,7 @@ package struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup(title: "Network") var net: WorkerNetworkArguments
     @OptionGroup(title: "Network") var podNetwork: NetworkArguments
     @Option(help: "Seconds after which the node's lease expires; at least four times the time between renewals.")
-    var nodeLeaseDurationSeconds = 8
+    var nodeLeaseDurationSeconds = Int(FailoverTimes.Heartbeat.lease / 1000)
     @Option(
         help: """
             Seconds between renewals of the node's lease, from 2 to 3600. In between, the worker sends a heartbeat \

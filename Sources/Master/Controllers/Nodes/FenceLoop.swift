@@ -1,8 +1,10 @@
 // Takes the pods that opted in to fencing from a silent node, once `FenceCase` shows that they have stopped. It first
 // names them in the node's Lease, by a write that fails if the node has renewed it. Then it frees their volumes and
-// deletes them, and their controllers replace them.
+// deletes them, and their controllers replace them. A machine that has booted again before that keeps its pods, and
+// starts them anew. An NFS server may keep the dead client's locks and delegations for a while.
 import API
 import Fencing
+import Polling
 
 struct FenceLoop: ControllerArea {
     private let caches: Caches
@@ -39,7 +41,7 @@ private struct Fencer: Sendable {
 
     private static let namespace: String = "kube-node-lease"
     /// A case only reads, so it opens well before the node is NotReady.
-    private static let silenceMilliseconds: Int64 = 3000
+    private static let silenceMilliseconds: Int64 = FailoverTimes.Heartbeat.missed
     /// The Lease keeps the UIDs of so many deleted pods, which a worker's cache may still have.
     private static let formerPodsMax: Int = 256
 

@@ -1,5 +1,6 @@
 // The node controller's access to the nodes' liveness, and what it tells the log and the other masters about it.
 // Logging changes no decision and starts no timer.
+import Polling
 
 struct LivenessJudge: Sendable {
     private let health: Locked<NodeHealth>
@@ -21,7 +22,7 @@ struct LivenessJudge: Sendable {
     /// Tells the other masters which nodes are late, so that the next leader does not begin their grace periods again.
     /// A cluster without late nodes sends nothing. A stock kubelet is late between any two heartbeats.
     func tellLate(_ cache: IndexedCache<NodeView>, longestSilence: Int64, now: Int64) {
-        let limit: Int64 = options.nodeLifecycle.lateMilliseconds
+        let limit: Int64 = options.nodeLifecycle.times.late
         let silent: [String: Int64] =
             longestSilence > limit ? health.withLock { $0.silences(beyond: limit, now: now) } : [:]
         let late: [String: Int64] = silent.filter { name, _ in

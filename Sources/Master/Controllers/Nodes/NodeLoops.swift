@@ -2,6 +2,7 @@
 // act only on the leader.
 
 import API
+import Polling
 import Synchronization
 
 /// Node lifecycle, taint eviction, IPAM and pod garbage collection.
@@ -98,7 +99,7 @@ struct NodeLoops: ControllerArea {
             let longestSilence = health.withLock { health in
                 // If the last round was this long ago, this master may have missed heartbeats: restart the grace
                 // period.
-                health.detectStall(now: steady, late: settings.gracePeriodMilliseconds / 2)
+                health.detectStall(now: steady, late: settings.times.leaderStall)
                 return health.longestSilence(now: steady)
             }
             judge.tellLate(caches.nodes, longestSilence: longestSilence, now: steady)

@@ -1,5 +1,6 @@
 // The controllers' settings that operators change by kube-controller-manager's flags. The code that parses the flags
 // validates them.
+import Polling
 
 /// The defaults are those of Kubernetes.
 package struct ControllerSettings: Sendable {
@@ -19,11 +20,12 @@ package struct ControllerSettings: Sendable {
 
 /// When a replica of a lost node is replaced before its eviction, which Kubernetes never does.
 package struct EarlyReplacement: Sendable {
+    /// False if the operator has chosen a time with `--default-unreachable-toleration-seconds`.
     let isOn: Bool
     /// The toleration that admission adds. A pod with another one was given it on purpose, and waits for its eviction.
     let defaultTolerationSeconds: Int64
 
-    package init(isOn: Bool = true, defaultTolerationSeconds: Int64 = 300) {
+    package init(isOn: Bool = true, defaultTolerationSeconds: Int64 = FailoverTimes.toleration / 1000) {
         (self.isOn, self.defaultTolerationSeconds) = (isOn, defaultTolerationSeconds)
     }
 }

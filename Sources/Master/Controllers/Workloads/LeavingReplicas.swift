@@ -2,12 +2,11 @@
 // one replacement beside it, which does not. Whoever has asked then ends the pod. If the reason passes, the replacement
 // goes, and no other pod. No I/O.
 import API
+import Polling
 
 struct LeavingReplicas {
     /// A request lapses after this time, because whoever has asked may have stopped.
     private static let requestMilliseconds: Int64 = 180_000
-    /// A pod has this time to become ready after the return of its node: no less than it tolerates the node's absence.
-    private static let returnMilliseconds: Int64 = 300_000
 
     /// What becomes of a pod and its replacement.
     private enum Course {
@@ -98,7 +97,7 @@ struct LeavingReplicas {
             guard mayOverlap, !isAvailable(pod), let replacement else { return .stays }
             // While the node is not ready, only the eviction may end the pod.
             guard rules.isNodeReady(pod) else { return .recovers(.nodeLost) }
-            if pod.replacementCause == .nodeLost || pod.isReady || waits(for: pod, Self.returnMilliseconds) {
+            if pod.replacementCause == .nodeLost || pod.isReady || waits(for: pod, FailoverTimes.toleration) {
                 return .recovers(.nodeReturned)
             }
             let isHopeless: Bool = now > pod.replacementAskedAt && pod.isSafeToEvict

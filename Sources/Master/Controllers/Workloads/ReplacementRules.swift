@@ -32,7 +32,8 @@ package struct ReplacementRules: Sendable {
     }
 
     /// Whether the pod's machine answers no pings, and the pod has not chosen to wait for its eviction. The node's taint
-    /// is the signal, so the brake for mass failures applies.
+    /// is the signal, so the brake for mass failures applies. If only the worker's process has stopped, or the network
+    /// drops all pings, no loss is confirmed and the pod waits for its eviction.
     func isLost(_ pod: PodView) -> Bool {
         settings.isOn && node(pod.nodeName)?.isConfirmedLost == true && hasDefaultToleration(pod)
     }

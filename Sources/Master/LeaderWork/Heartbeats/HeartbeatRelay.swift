@@ -3,6 +3,7 @@
 import API
 import NIOCore
 import NetHTTP
+import Polling
 import Synchronization
 
 package final class HeartbeatRelay: Sendable {
@@ -26,10 +27,8 @@ package final class HeartbeatRelay: Sendable {
     }
 
     private static let batchInterval: TimeAmount = .milliseconds(50)
-    /// A batch is sent again for so long, which outlasts most elections.
-    private static let patience: TimeAmount = .milliseconds(800)
-    /// All attempts of a batch end within a worker's 2 s. On a slow link, the first one may use all that time.
-    private static let deliveryTimeMax: TimeAmount = .milliseconds(1800)
+    private static let patience: TimeAmount = .milliseconds(FailoverTimes.Heartbeat.relayPatience)
+    private static let deliveryTimeMax: TimeAmount = .milliseconds(FailoverTimes.Heartbeat.relayMax)
 
     private let loop: UrgentLoop?
     private let hear: @Sendable ([String]) -> Outcome

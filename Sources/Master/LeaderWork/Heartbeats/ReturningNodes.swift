@@ -3,12 +3,11 @@
 import API
 import Logging
 import NetPKI
+import Polling
 
 package struct ReturningNodes: Sendable {
     private static let prefix: String = "system:node:"
     package static let certificateBytesMax: Int = 16 << 10
-    /// The time within which a new leader hears from every living node.
-    private static let heartbeatWait: Duration = .seconds(8)
     /// Its value is the day of the approval. No node may set a label with this prefix.
     private static let approvalLabel: String = "node-restriction.kubernetes.io/may-return"
     private static let daySeconds: Int64 = 86_400
@@ -76,7 +75,7 @@ package struct ReturningNodes: Sendable {
         let unknown = Status.serviceUnavailable("no leader has said when the node \(node) last reported")
         var last = await heartbeats.lastHeartbeat(of: node)
         if mayLive, last == .never {
-            do { try await Task.sleep(for: Self.heartbeatWait) } catch { throw unknown }
+            do { try await Task.sleep(for: .milliseconds(FailoverTimes.Heartbeat.lease)) } catch { throw unknown }
             last = await heartbeats.lastHeartbeat(of: node)
         }
         switch last {

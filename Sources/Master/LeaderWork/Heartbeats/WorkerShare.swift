@@ -1,9 +1,9 @@
 // Decides how fast a master sends workers away. Workers leave a master that fails and would not return by themselves, so
 // the next failure would hit more of them. A master's share is measured in heartbeats. No I/O.
+import Polling
 
 package struct WorkerShare: Sendable {
-    /// Two periods of a worker's heartbeats.
-    private static let windowMilliseconds: Int64 = 4000
+    private static let windowMilliseconds: Int64 = 2 * FailoverTimes.Heartbeat.interval
     /// With fewer heartbeats a second, all of a master's workers can reconnect at once.
     private static let crowdRate: Double = 50
     /// A master may have this much more than the mean.

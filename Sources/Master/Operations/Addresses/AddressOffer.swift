@@ -3,8 +3,6 @@ import API
 
 package struct AddressOffer: Hashable, Sendable {
     package static let file: String = "api-address"
-    /// A master that has not written the file for so long hangs.
-    package static let milliseconds: Int = 1000
 
     package let address: IPAddress
     /// Until when the master can serve, in monotonic milliseconds.

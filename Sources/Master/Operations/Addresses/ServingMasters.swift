@@ -1,6 +1,7 @@
 // Decides which masters the Service `kubernetes` lists, from the leader's probes of their API ports. A master that is
 // gone leaves at once. One that is only slow leaves late and returns late, so that a busy machine does not make the
-// list flap. The list is never empty while there is a master. No I/O.
+// list flap. The list is never empty while there is a master. The stored list cannot change without a majority, and a
+// master with a full store stays in it, because it still serves reads and deletions. No I/O.
 
 package struct ServingMasters: Hashable, Sendable {
     package enum Probe: Hashable, Sendable {

@@ -1,6 +1,7 @@
 // The settings that all machines of a cluster share: address ranges, addresses of Services, the masters. A master sends
 // them to machines that join, and to workers, which thereby learn about new and removed masters. No I/O.
 import API
+import Polling
 
 package struct ClusterSettings: Hashable, Sendable {
     /// The path at which masters serve these settings to nodes and administrators.
@@ -41,6 +42,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var loadBalancerAddresses = ""
     /// The port on which every master serves etcd's client API.
     package var storePort: String = "2379"
+    /// Workers derive times of their own from these.
+    package var failover: FailoverTimes = FailoverTimes()
     /// The other flags of the answering master's own command line that all masters should share. Nodes do not get them.
     package private(set) var furtherFlags: MachineConfig = MachineConfig()
 
@@ -112,6 +115,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []
         for (name, path) in Self.flagFields { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }
+        failover = FailoverTimes(announced: tree[FailoverTimes.settingsKey]?.int)
         furtherFlags.flags = (tree["args"]?.elements ?? []).map {
             MachineConfig.Flag(spelling: $0["name"]?.string ?? "", value: $0["value"]?.string)
         }
@@ -122,6 +126,7 @@ package struct ClusterSettings: Hashable, Sendable {
         var tree: JSON = [
             "masters": .array(masters.map { .string($0) }), "flags": .object(JSONObject(uniqueMembers: flags))
         ]
+        tree[FailoverTimes.settingsKey] = .int(failover.gracePeriod)
         if !furtherFlags.flags.isEmpty { tree["args"] = furtherFlags.tree["items"] }
         return tree
     }

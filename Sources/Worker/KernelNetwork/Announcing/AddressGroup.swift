@@ -3,18 +3,12 @@
 // the highest hash announces it. Masters take no part. No I/O: the time is an argument, and the caller sends the frames
 // that `advance` returns.
 import API
+import Polling
 
 /// The workers on one network, as one of them sees them.
 package struct AddressGroup: Sendable {
-    package static let beaconMilliseconds: Int64 = 150
-    /// A peer is considered dead after this long without a beacon.
-    package static let peerTimeoutMilliseconds: Int64 = 600
-    /// If a lower-ranked worker keeps announcing an address for this long, it evidently cannot hear this worker. This
-    /// worker then yields the address, so that only one of them answers for it.
-    package static let contestTimeoutMilliseconds: Int64 = 1000
-    /// An impaired worker keeps an address until another one has been better off for this long. So a fault that hits
-    /// all workers at about the same time, such as the loss of the masters, moves no address.
-    package static let stepAsideMilliseconds: Int64 = 5000
+    private typealias Times = FailoverTimes.Address
+
     /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
     /// Beyond these limits beacons are ignored.
@@ -81,7 +75,7 @@ package struct AddressGroup: Sendable {
     /// The group starts by only listening, because a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
-        listensUntil = now + Self.peerTimeoutMilliseconds
+        listensUntil = now + Times.peerTimeout
         nextBeacon = listensUntil
     }
 
@@ -121,7 +115,7 @@ package struct AddressGroup: Sendable {
 
     /// The time at which `advance` next has work; nil if it has none until something changes.
     package var due: Int64? {
-        let expiry = peers.values.map { $0.lastHeard + Self.peerTimeoutMilliseconds }.min()
+        let expiry = peers.values.map { $0.lastHeard + Times.peerTimeout }.min()
         return [offer.addresses.isEmpty && advertisedFamilies.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }
             .min()
     }
@@ -130,7 +124,7 @@ package struct AddressGroup: Sendable {
     /// to `hear` first; otherwise a stalled worker would declare peers dead whose beacons are still queued.
     package mutating func advance(now: Int64) -> Ready {
         var ready = Ready()
-        for (source, peer) in peers where now - peer.lastHeard >= Self.peerTimeoutMilliseconds {
+        for (source, peer) in peers where now - peer.lastHeard >= Times.peerTimeout {
             peers[source] = nil
             needsElection = true
         }
@@ -139,7 +133,7 @@ package struct AddressGroup: Sendable {
         if needsElection || isDue { withdrawWhereWorse(now) }
         if needsElection || (isDue && !contested.isEmpty) { runElection(now, &ready) }
         guard isDue || needsBeacon || !ready.taken.isEmpty || !ready.released.isEmpty else { return ready }
-        nextBeacon = now + Self.beaconMilliseconds
+        nextBeacon = now + Times.beaconInterval
         needsBeacon = false
         for (address, announcementsLeft) in held where announcementsLeft > 0 || contested[address] != nil {
             ready.announced.append(address)
@@ -173,7 +167,7 @@ extension AddressGroup {
         let better = peers.values.filter { $0.impairment < offer.impairment }
         let served = offer.addresses.filter { address in better.contains { $0.entries[address] != nil } }
         betterServed = Dictionary(uniqueKeysWithValues: served.map { ($0, betterServed[$0] ?? now) })
-        var due = Set(betterServed.filter { held[$0.key] == nil || now - $0.value >= Self.stepAsideMilliseconds }.keys)
+        var due = Set(betterServed.filter { held[$0.key] == nil || now - $0.value >= Times.stepAside }.keys)
         let noWorse = peers.values.filter { $0.impairment <= offer.impairment }
         due.formUnion(
             offer.draining.filter { address in noWorse.contains { $0.entries[address]?.isDraining == false } })
@@ -196,7 +190,7 @@ extension AddressGroup {
     }
 
     /// Whether this worker should announce the address. It must have the highest rank among the workers that can serve
-    /// it, and no lower-ranked worker may have kept announcing it for `contestTimeoutMilliseconds`.
+    /// it, and no lower-ranked worker may have kept announcing it for `Times.contestTimeout`.
     private mutating func shouldHold(_ address: IPAddress, _ now: Int64) -> Bool {
         let ownRank = Self.rank(address, link, isPreferred: offer.isPreferred)
         var isHeldByLowerRank = false
@@ -215,7 +209,7 @@ extension AddressGroup {
         let since = contested[address] ?? now
         if contested[address] == nil { announceAgain(address) }
         contested[address] = since
-        return now - since < Self.contestTimeoutMilliseconds
+        return now - since < Times.contestTimeout
     }
 
     /// Ranks a worker for an address (rendezvous hashing). When a worker joins or leaves, only its own addresses move.

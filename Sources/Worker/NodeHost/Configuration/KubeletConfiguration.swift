@@ -5,6 +5,7 @@ import API
 import CRI
 import NetPKI
 import Pods
+import Polling
 import ProcessLog
 import Tracing
 
@@ -71,8 +72,8 @@ package struct KubeletConfiguration: Sendable {
     package var version = ProgramBuild.version
     /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
-    package var leaseSeconds: Int64 = 8
-    package var leaseRenewEvery: Nanoseconds = .seconds(2)
+    package var leaseSeconds: Int64 = FailoverTimes.Heartbeat.lease / 1000
+    package var leaseRenewEvery: Nanoseconds = FailoverTimes.Heartbeat.interval * .second / 1000
     /// How often the Node's status is computed. It is written if it has changed, or after `statusReportEvery`.
     package var statusUpdateEvery: Nanoseconds = .seconds(10)
     package var statusReportEvery: Nanoseconds = .seconds(300)

@@ -9,6 +9,7 @@ import NetHTTP
 import NetPKI
 import NodeHost
 import Pods
+import Polling
 import ProcessLog
 import ServiceRules
 import System
@@ -70,7 +71,7 @@ package struct WorkerConfiguration: Sendable {
     /// The HTTP proxy for image pulls.
     package var pullProxy = PullProxy()
     /// The duration of the node's Lease.
-    package var leaseSeconds: Int64 = 8
+    package var leaseSeconds: Int64 = FailoverTimes.Heartbeat.lease / 1000
     /// The time between renewals of the Lease. With 2, each heartbeat is a renewal.
     package var leaseRenewSeconds: Int64 = 60
     /// The settings for tracing the starts of pods; nil disables it.

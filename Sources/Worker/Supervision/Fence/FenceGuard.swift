@@ -1,6 +1,8 @@
 // The guard, a process of its own so that it outlives a worker that crashes, hangs or restarts. It kills fenced pods
 // that have no permit, and feeds the kernel's watchdog only while none of them can still write. It has one thread, so
-// whatever blocks it resets the machine.
+// whatever blocks it resets the machine. The machine is also reset if a pod without a permit has an attached disk, is
+// mounting a volume, or has an NFS server that does not answer. After a pause of a virtual machine, `softdog` fires if
+// the clock went on, whereas an emulated device may not.
 import API
 import CLinux
 import CRI

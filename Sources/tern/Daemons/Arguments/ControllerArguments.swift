@@ -5,6 +5,7 @@ import Controllers
 import Logging
 import Machine
 import MasterSetup
+import Polling
 import Program
 import Scheduler
 
@@ -65,11 +66,11 @@ struct ControllerArguments: ParsableArguments {
 
 struct NodeLifecycleArguments: ParsableArguments {
     @Option(help: "How often the nodes are checked: 5s, or seconds.")
-    var nodeMonitorPeriod = TimeLength(seconds: 1)
+    var nodeMonitorPeriod = TimeLength(seconds: Int32(FailoverTimes.Heartbeat.monitorPeriod / 1000))
     @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
-    var nodeMonitorGracePeriod = TimeLength(seconds: 8)
+    var nodeMonitorGracePeriod = TimeLength(seconds: Int32(FailoverTimes().gracePeriod / 1000))
     @Option(help: "The same for a node that has never reported.")
-    var nodeStartupGracePeriod = TimeLength(seconds: 60)
+    var nodeStartupGracePeriod = TimeLength(seconds: Int32(FailoverTimes.Heartbeat.startupGracePeriod / 1000))
     @Option(help: "On how many failed nodes of a zone eviction starts each second.")
     var nodeEvictionRate: Double = 0.1
     @Option(help: "The same in a large zone that is unhealthy. A small one evicts nothing.")

@@ -1,6 +1,7 @@
 // Records when each node last sent a heartbeat (its own request, a Lease renewal or a status update). Only this
 // master's clock is used, never a worker's. Only the leader keeps this. A new leader knows only which nodes were
 // late, and gives the others a new grace period. No I/O.
+import Polling
 
 /// The last heartbeat of each node.
 package struct NodeHealth: Sendable {
@@ -16,8 +17,6 @@ package struct NodeHealth: Sendable {
     /// So many late heartbeats within half a grace period are a wave: the masters are behind, as when the workers of a
     /// dead master reconnect. The nodes that are still silent may be waiting for their turn.
     private static let waveSize: Int = 10
-    /// The grace period during a wave, which is Kubernetes' default.
-    private static let waveGraceMilliseconds: Int64 = 50_000
     private var heartbeats: [String: Heartbeat] = [:]
     /// When the last heartbeats came that ended a silence of half a grace period; at most `waveSize`.
     private var lateArrivals: [Int64] = []
@@ -60,7 +59,8 @@ package struct NodeHealth: Sendable {
     /// Call this when leadership begins. A late node still gets half a grace period, in which it can find this leader.
     package mutating func inherit(grace: Int64, now: Int64) {
         let (silences, time) = exchange(&bequest, with: ([:], 0))
-        inherited = now &- time <= grace ? silences.mapValues { min($0, grace / 2) } : [:]
+        let limit: Int64 = FailoverTimes(gracePeriod: grace).inheritedSilenceMax
+        inherited = now &- time <= grace ? silences.mapValues { min($0, limit) } : [:]
     }
 
     /// The nodes whose silence is longer than this, with its length.
@@ -89,8 +89,7 @@ package struct NodeHealth: Sendable {
 
     /// Records a heartbeat that came as a request of its own. `wall` is the time since 1970.
     package mutating func hear(_ node: String, grace: Int64, now: Int64, wall: Int64) {
-        // Half of a very short grace period is the usual time between two heartbeats.
-        if heartbeats[node] != nil, silence(of: node, now: now) > max(grace / 2, 4000) {
+        if heartbeats[node] != nil, silence(of: node, now: now) > FailoverTimes(gracePeriod: grace).waveSilence {
             lateArrivals = lateArrivals.suffix(Self.waveSize - 1) + [now]
         }
         heartbeats[node, default: Heartbeat(lease: "", heartbeat: "", seenAt: now)].seenAt = now
@@ -117,8 +116,9 @@ package struct NodeHealth: Sendable {
 
     /// The time by which the grace period is longer at the moment, because of a wave of late heartbeats.
     package func patience(grace: Int64, now: Int64) -> Int64 {
-        guard lateArrivals.count == Self.waveSize, now &- lateArrivals[0] <= grace / 2 else { return 0 }
-        return max(0, Self.waveGraceMilliseconds - grace)
+        let window: Int64 = FailoverTimes(gracePeriod: grace).waveWindow
+        guard lateArrivals.count == Self.waveSize, now &- lateArrivals[0] <= window else { return 0 }
+        return max(0, FailoverTimes.Heartbeat.waveGracePeriod - grace)
     }
 
     /// The only place that decides whether a node is lost. Each reprieve adds its time to those before it, and the

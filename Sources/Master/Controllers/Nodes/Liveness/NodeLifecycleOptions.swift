@@ -1,13 +1,14 @@
 // The settings of the node controller.
+import Polling
 
 /// Upstream's settings, with Tern's defaults.
 package struct NodeLifecycleOptions: Sendable, Hashable {
     /// `--node-monitor-period`.
-    package var monitorPeriodMilliseconds: Int64 = 1_000
+    package var monitorPeriodMilliseconds: Int64 = FailoverTimes.Heartbeat.monitorPeriod
     /// `--node-monitor-grace-period`.
-    package var gracePeriodMilliseconds: Int64 = 8_000
+    package var gracePeriodMilliseconds: Int64 = FailoverTimes().gracePeriod
     /// `--node-startup-grace-period`: for nodes that have never posted a status.
-    package var startupGracePeriodMilliseconds: Int64 = 60_000
+    package var startupGracePeriodMilliseconds: Int64 = FailoverTimes.Heartbeat.startupGracePeriod
     /// For so long after this master's start, a node that it has not heard from may be booting, and keeps its pods.
     package var bootMilliseconds: Int64 = 0
     /// `--node-eviction-rate`: the number of nodes per second, in each zone, whose pods are evicted.
@@ -21,6 +22,5 @@ package struct NodeLifecycleOptions: Sendable, Hashable {
 
     package init() {}
 
-    /// A node that is silent for longer has missed a heartbeat.
-    package var lateMilliseconds: Int64 { max(3000, gracePeriodMilliseconds * 3 / 8) }
+    package var times: FailoverTimes { FailoverTimes(gracePeriod: gracePeriodMilliseconds) }
 }

@@ -2,10 +2,9 @@
 // are confirmed as lost (decision 0084). A stopped or starved worker is never among them, because its kernel answers.
 // No I/O.
 import API
+import Polling
 
 package struct PeerReports: Sendable {
-    /// A worker repeats its report twice a second, so an older one is no evidence.
-    private static let freshMilliseconds: Int64 = 1500
     /// So many workers must agree, unless there are fewer.
     private static let witnessesMin: Int = 2
 
@@ -23,7 +22,7 @@ package struct PeerReports: Sendable {
     package mutating func confirmedLosses(
         among nodes: [NodeView], _ health: NodeHealth, _ options: NodeLifecycleOptions, now: Int64
     ) -> Set<String> {
-        reports = reports.filter { now &- $0.value.at <= Self.freshMilliseconds }
+        reports = reports.filter { now &- $0.value.at <= FailoverTimes.Ping.reportAgeMax }
         // Two machines with a broken link between them name each other, and neither counts as a witness.
         let named: Set<String> = Set(reports.values.flatMap(\.silences.keys))
         let witnesses: [NodeView] = nodes.filter {
@@ -33,15 +32,15 @@ package struct PeerReports: Sendable {
         var votes: [String: Int] = [:]
         for witness in witnesses {
             for (node, silence) in reports[witness.name]?.silences ?? [:]
-            where silence >= options.gracePeriodMilliseconds / 2 { votes[node, default: 0] += 1 }
+            where silence >= options.times.confirmingSilence { votes[node, default: 0] += 1 }
         }
         let needed: Int = max(1, min(Self.witnessesMin, witnesses.count))
         let lost: [NodeView] = nodes.filter { node in
             guard node.isConfirmedLost else {
                 return votes[node.name, default: 0] >= needed
-                    && health.silence(of: node.name, now: now) > options.lateMilliseconds
+                    && health.silence(of: node.name, now: now) > options.times.late
             }
-            return health.renewedAt[node.name].map { now &- $0 > options.lateMilliseconds } ?? true
+            return health.renewedAt[node.name].map { now &- $0 > options.times.late } ?? true
         }
         return Set(lost.map(\.name))
     }
