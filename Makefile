@@ -74,38 +74,38 @@ test-long: ## all seeds of the simulations, and the tests with servers 30 times 
 	@sh scripts/test-long.sh $(WHAT)
 
 test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual machine; needs make build
-	@sh Tests/VM/run.sh
+	@sh Tests/System/vm/run.sh
 
 test-install: ## install the package on three bare Debian machines, or on one: WHAT="debian13 ufw"; or WHAT=survival, fencing, fleet, reboot, routine (RUNS=n), rented, manual, year or plug; needs make build
-	@sh Tests/Install/run.sh $(WHAT)
+	@sh Tests/System/install/run.sh $(WHAT)
 
 test-readme: ## run the README's commands in a bare Debian system; needs root: WHAT="root user" LEND="PATH ..." BUILT=1
-	@sh Tests/Readme/run.sh $(WHAT)
+	@sh Tests/System/readme/run.sh $(WHAT)
 
 test-compose: ## start the cluster of docker-compose.yml with an engine of its own; it compiles Tern unless make build has
-	@PROGRAM='$(PROGRAM)' sh Tests/Compose/run.sh
+	@PROGRAM='$(PROGRAM)' sh Tests/System/compose/run.sh
 
-test-upgrade: ## upgrade a cluster of the previous release under load; compiles that build once
-	@sh Tests/Released/upgrade.sh
+test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
+	@sh Tests/System/upgrade/run.sh
 
 test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: SEED=n OPTIONS=--help
 	$(call program,tern)
-	@sh Tests/Adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
+	@sh Tests/System/adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
 
 test-example: ## tern test must find the bugs of the example operator, and pass the mended one: SEED=n COUNT=seeds
 	$(call daily,--product tern)
-	@sh examples/operator/check.sh $(programs)/tern $(COUNT) $(SEED)
+	@sh Tests/System/example/run.sh $(programs)/tern $(COUNT) $(SEED)
 
 test-health: ## cause each fault of a list, and check that every signal of health shows it; needs root: WHAT="hung-disk ..." OPTIONS=--help
 	$(call daily,--product tern)
 	@sh scripts/packages.sh health
-	@python3 -B Tests/Health --program $(programs)/tern $(OPTIONS) $(WHAT)
+	@python3 -B Tests/System/health --program $(programs)/tern $(OPTIONS) $(WHAT)
 
 .PHONY: test-encryption
 test-encryption: ## switch the encryption of pod traffic on and off under load, with faults in between; needs root: FAMILIES=IPv6
 	$(call daily,--product tern)
 	@sh scripts/packages.sh encryption
-	@sh Tests/VM/encryption.sh $(programs)/tern
+	@sh Tests/System/encryption/encryption.sh $(programs)/tern
 
 .PHONY: test-verdict
 test-verdict: ## score the verdict on generated faults, 30 s each; needs root: FAULTS=100 SEED=n PROGRAM=path OPTIONS=--help
@@ -113,7 +113,7 @@ ifeq ($(origin PROGRAM),file)
 	$(call daily,--product tern)
 endif
 	@sh scripts/packages.sh verdict
-	@PYTHONPATH=chaos python3 -B -m verdict --program '$(if $(filter file,$(origin PROGRAM)),$(programs)/tern,$(PROGRAM))' \
+	@PYTHONPATH=chaos:Tests/Support:Tests/System python3 -B -m verdict --program '$(if $(filter file,$(origin PROGRAM)),$(programs)/tern,$(PROGRAM))' \
 		$(addprefix --faults ,$(FAULTS)) $(if $(filter file,$(origin SEED)),,--seed $(SEED)) $(OPTIONS)
 
 .PHONY: test-tutorial test-reach pictures
@@ -122,13 +122,13 @@ test-tutorial: ## run the commands of the tutorial or of PAGE=operate/ingress.md
 	@sh scripts/packages.sh build
 	@$(if $(PAGE),sh scripts/clients.sh .build/tools)
 	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PWD/.build/tools:$$PATH" \
-		python3 -B Tests/Tutorial --program $(programs)/tern $(addprefix --page ,$(PAGE)) $(OPTIONS)
+		python3 -B Tests/System/tutorial --program $(programs)/tern $(addprefix --page ,$(PAGE)) $(OPTIONS)
 
 test-reach: ## try the manual's load balancers and firewall rules; needs root: WHAT="haproxy nginx doctor firewall"
 	$(call daily,--product tern)
 	@sh scripts/packages.sh reach
 	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PATH:/usr/sbin" \
-		python3 -B Tests/Reach --program $(programs)/tern $(WHAT)
+		python3 -B Tests/System/reach --program $(programs)/tern $(WHAT)
 
 pictures: ## make the manual's pictures again; needs root and chromium: WHAT="architecture modules fencing drill dashboard"
 	$(call daily,--product tern)
@@ -137,7 +137,7 @@ pictures: ## make the manual's pictures again; needs root and chromium: WHAT="ar
 
 test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
 	$(call program,tern)
-	@PROGRAM='$(PROGRAM)' sh Tests/Arm64/run.sh $(WHAT)
+	@PROGRAM='$(PROGRAM)' sh Tests/System/arm64/run.sh $(WHAT)
 
 # scripts/release/plan.py finds the test targets by their names, and reads in their help which take a seed or a cluster.
 .PHONY: test-release
@@ -167,14 +167,14 @@ endif
 
 twin: ## send the same random actions to Tern and Kubernetes, and print what differs: WHAT=node SEED=n STEPS=n OPTIONS=--help
 	$(call program,tern)
-	@sh Tests/Twin/run.sh --program '$(PROGRAM)' $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
+	@sh Tests/System/twin/run.sh --program '$(PROGRAM)' $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
 		$(addprefix --steps ,$(STEPS)) $(addprefix --mode ,$(WHAT)) $(OPTIONS)
 
 chaos: ## faults of every kind while clients work, then outages of workers, 20 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..." OUTAGES=n
 	@sh scripts/packages.sh chaos || echo "going on without faults of clocks"
 	$(call daily,--product tern)
 	$(call daily,--product chaos)
-	PYTHONPATH=chaos python3 -B -m standing --program $(programs)/tern --outages '$(or $(OUTAGES),$(if $(FAULTS),0,8))' \
+	PYTHONPATH=chaos:Tests/Support python3 -B -m standing --program $(programs)/tern --outages '$(or $(OUTAGES),$(if $(FAULTS),0,8))' \
 		$(if $(filter file,$(origin SEED)),,--seed $(SEED)) -- \
 		$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
 		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))

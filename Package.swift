@@ -406,8 +406,9 @@ let package = Package(
         // Bench
         program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),
         // Tests
-        .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
-        module("Tests/TestDisk", uses: "System TestSupport"),
+        .target(
+            name: "TestSupport", dependencies: pinnedOnly, path: "Tests/Support/TestSupport", swiftSettings: strict),
+        module("Tests/Support/TestDisk", uses: "System TestSupport"),
         tests("ArchitectureTests", uses: "TestSupport"),
         tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
@@ -469,7 +470,7 @@ let package = Package(
                 API APIClient APIServer CLinux ChaosCore Controllers Drill Health Identity KVReplica LeaderWork
                 LocalHosts Master MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf
                 Raft Serving System TestSupport Logging NIOCore NIOPosix
-                """, without: "Clients"),
+                """, without: "Clients Dashboard"),
         tests(
             "FuzzTests",
             uses: """

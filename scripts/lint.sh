@@ -1,5 +1,5 @@
 #!/bin/sh
-# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Tests/Harness and on Python
+# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Tests/Support/Harness and on Python
 # outside Tests. It passes over the files of lint-exempt.txt. `lint.sh changed` reads only files that differ from the
 # upstream branch.
 set -eu

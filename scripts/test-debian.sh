@@ -4,4 +4,4 @@
 set -eu
 cd "$(dirname "$0")/.."
 sh scripts/namespaces.sh && sh scripts/kubectl.sh .build/tools || exit 77
-exec sh Tests/Install/run.sh debian13 nftables
+exec sh Tests/System/install/run.sh debian13 nftables

@@ -26,7 +26,7 @@ for part in $parts; do
     load) sh scripts/test.sh all --lane servers --repeat "${REPEAT:-30}" ;;
     model)
       sh scripts/packages.sh model
-      sh Tests/Model/run.sh ;;
+      sh Tests/System/model/run.sh ;;
     twin)
       make twin WHAT= SEED=1 STEPS=400
       make twin WHAT=rules STEPS=1 ;;

@@ -9,7 +9,7 @@ sh scripts/packages.sh test
 sh scripts/kubectl.sh .build/tools >/dev/null || echo "the tests of the whole cluster will be skipped"
 sh scripts/clients.sh .build/tools
 [ "${1:-}" = whole ] || exit 0
-sh Tests/Twin/run.sh --help >/dev/null || echo "the twin's reference is not fetched yet"
+sh Tests/System/twin/run.sh --help >/dev/null || echo "the twin's reference is not fetched yet"
 sh scripts/lint.sh
 # After a failure here, the machine's test tries again and reports the cause.
-! sh scripts/namespaces.sh || sh Tests/VM/machine.sh make debian13 || echo "Debian's system is not fetched yet"
+! sh scripts/namespaces.sh || sh Tests/System/vm/machine.sh make debian13 || echo "Debian's system is not fetched yet"

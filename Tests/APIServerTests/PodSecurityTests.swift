@@ -18,7 +18,7 @@ struct SecurityCase: Sendable, CustomStringConvertible {
     /// The verdicts of upstream's controls on pods, for each release in which a control changed.
     static let all: [SecurityCase] = {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .appendingPathComponent("Golden/policy/security.tsv")
+            .appendingPathComponent("Data/Golden/policy/security.tsv")
         guard let text = try? String(contentsOf: file, encoding: .utf8) else { return [] }
         return text.split(separator: "\n").compactMap { line in
             let columns = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)

@@ -24,7 +24,7 @@ struct GoldenCase: Sendable, CustomStringConvertible {
 
     private static func read(_ name: String) -> [GoldenCase] {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .appendingPathComponent("Golden/policy/\(name).tsv")
+            .appendingPathComponent("Data/Golden/policy/\(name).tsv")
         guard let text = try? String(contentsOf: file, encoding: .utf8) else { return [] }
         return text.split(separator: "\n").compactMap { line in
             let columns = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)

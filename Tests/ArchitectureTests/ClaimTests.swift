@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test func `the page about features counts the recorded exchanges`() throws {
-        let count = try lines("Tests/Golden/api/answers.jsonl").count
+        let count = try lines("Tests/Data/Golden/api/answers.jsonl").count
         #expect(try text("docs/reference/kubernetes.md").contains("| \(count) exchanges recorded"))
     }
 
@@ -124,7 +124,7 @@ import Testing
 
     /// `CallListTests` compares that list with the code.
     @Test func `each error on the page about the store is in the list of calls`() throws {
-        let list = try text("Tests/Golden/store-calls.md")
+        let list = try text("Tests/Data/Golden/store-calls.md")
         let rows = try section("errors", of: "docs/reference/store.md").filter { $0.hasPrefix("| ") }
         #expect(rows.count > 5)
         for row in rows { #expect(list.contains(row), "\(row)") }

@@ -3,7 +3,7 @@ import Foundation
 import Testing
 
 @Suite struct FieldNameTests {
-    private static let others = "Tests/Golden/other-fields.txt"
+    private static let others = "Tests/Data/Golden/other-fields.txt"
 
     private func lines(_ path: String) throws -> [[String]] {
         try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8).components(separatedBy: "\n")

@@ -40,7 +40,7 @@ import Testing
         let output = run(
             """
             cd "$tree"
-            grep -rhoE 'sh [^ ]*scripts/packages.sh"? [a-z0-9]+' Makefile Dockerfile scripts packaging Tests/*/*.sh \
+            grep -rhoE 'sh [^ ]*scripts/packages.sh"? [a-z0-9]+' Makefile Dockerfile scripts packaging Tests/System \
               | sed 's/.* //' | sort -u | while read -r purpose; do
               sh scripts/packages.sh --list "$purpose" >/dev/null && echo "$purpose"
             done

@@ -61,7 +61,8 @@ func imports(_ text: String) -> Set<String> {
     }
 
     @Test func `the test tools import neither a whole master nor a whole worker`() throws {
-        try expectNoImport(of: ["Master", "Worker"], in: ["Sources/TestTools", "chaos", "bench", "Tests/TestDisk"])
+        try expectNoImport(
+            of: ["Master", "Worker"], in: ["Sources/TestTools", "chaos", "bench", "Tests/Support/TestDisk"])
     }
 
     @Test func `the program's libraries know no flags, and neither a whole master nor a whole worker`() throws {
@@ -146,7 +147,7 @@ func imports(_ text: String) -> Set<String> {
     /// Batches differ with the number of cores, and between a first build and a later one.
     @Test func `a file that names a socket's type imports CLinux`() throws {
         for (path, text) in try swiftFiles(["Sources", "Tests", "chaos", "bench"])
-        where text.contains("SOCK" + "_") && !path.hasPrefix("Tests/TestSupport/") {
+        where text.contains("SOCK" + "_") && !path.hasPrefix("Tests/Support/TestSupport/") {
             #expect(imports(text).contains("CLinux"), "\(path) may fail to compile")
         }
     }

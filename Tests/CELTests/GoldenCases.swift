@@ -18,7 +18,7 @@ struct GoldenLine: Sendable, CustomStringConvertible {
 
     static func text(_ name: String) throws -> String {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .appendingPathComponent("Golden/cel/\(name)")
+            .appendingPathComponent("Data/Golden/cel/\(name)")
         return try String(contentsOf: file, encoding: .utf8)
     }
 

@@ -101,7 +101,7 @@ import Testing
         .enabled(if: Subprocess.find("node") != nil, "needs node; make test-all installs it"),
         arguments: ["data", "survival"])
     func `the page's functions give what the page shows`(_ name: String) throws {
-        let result = try Subprocess.attempt(["node", "\(Self.root)/Tests/Dashboard/\(name).test.mjs"])
+        let result = try Subprocess.attempt(["node", "\(Self.root)/Tests/ClusterTests/Dashboard/\(name).test.mjs"])
         #expect(result.status == 0, "\(result.output)")
     }
 }

@@ -1,4 +1,4 @@
-// Runs Tests/Twin/growth.py: one seed in `make test`, and a fifth of `TIMES` in `make fuzz`.
+// Runs Tests/System/twin/growth.py: one seed in `make test`, and a fifth of `TIMES` in `make fuzz`.
 import Glibc
 import System
 import Testing
@@ -9,7 +9,7 @@ extension ClusterTests {
         // The quick build reads JSON nine times slower, so that the largest objects make its masters miss probes.
         let size = try cluster.tern("version").contains("quick build") ? ["--bytes-max", "130000"] : []
         for seed in 1...max(1, (getenv("TIMES").flatMap { Int(String(cString: $0)) } ?? 1) / 5) {
-            let script = "\(TestCluster.clients)/../../Twin/growth.py"
+            let script = "\(TestCluster.clients)/../../System/twin/growth.py"
             let result = try cluster.attempt(
                 program: ["python3", "-B", script, "--seed", "\(seed)"] + size, timeoutSeconds: 540)
             try #require(result.status == 0, "\(result.output)")

@@ -14,7 +14,7 @@ extension ClusterTests {
 
     private static func wanted() throws -> [Wanted] {
         let path = #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" }
-        let text = try String(contentsOfFile: "\(path)/Golden/metrics/kube-prometheus.tsv", encoding: .utf8)
+        let text = try String(contentsOfFile: "\(path)/Data/Golden/metrics/kube-prometheus.tsv", encoding: .utf8)
         return text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map { line in
             let cells = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)
             return Wanted(name: cells[0], page: cells[2], note: cells.count > 3 ? cells[3] : "")

@@ -8,7 +8,7 @@ import Testing
     .timeLimit(.minutes(5)))
 struct ReleasedMasterTests {
     private static let store =
-        "\(#filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined())/Released/1/master-store.tar.gz"
+        "\(#filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined())/Data/Released/1/master-store.tar.gz"
 
     /// Whether the master at this address serves; kubectl uses it from then on.
     private func serves(_ cluster: InstalledCluster, _ machine: Int) -> Bool {

@@ -6,7 +6,8 @@ import Testing
     .enabled(
         if: TernProgram.path != nil && Shell.has("micromamba"), "needs the program beside the tests, and micromamba"))
 struct TwinTests {
-    private static let folder = #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/Twin"
+    private static let folder =
+        #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/System/twin"
 
     @Test func `the twin's comparisons, lists, encodings and shrinking work`() {
         let output = Shell.run("python3 -B -m unittest discover -s \(Self.folder)")

@@ -43,7 +43,8 @@ private func bytes(_ buffer: ByteBuffer?) -> [UInt8]? { buffer.map { Array($0.re
 private func goldenObjects() throws -> [JSON] {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
     return try ["answers", "definitions"].flatMap { name in
-        let text = try String(contentsOf: folder.appendingPathComponent("Golden/api/\(name).jsonl"), encoding: .utf8)
+        let text = try String(
+            contentsOf: folder.appendingPathComponent("Data/Golden/api/\(name).jsonl"), encoding: .utf8)
         return try text.replacingOccurrences(of: "<time>", with: "2026-01-02T03:04:05Z").split(separator: "\n")
             .flatMap { line in
                 let tree = try JSON.parse(String(line))

@@ -1,5 +1,5 @@
-// Tests/Golden/store-calls.md lists every call and every error of the etcd interface with the test that shows it. These
-// tests compare its tables with the code and with the tests.
+// Tests/Data/Golden/store-calls.md lists every call and every error of the etcd interface with the test that shows it.
+// These tests compare its tables with the code and with the tests.
 import Glibc
 import NIOCore
 import NetGRPC
@@ -40,7 +40,7 @@ private struct CallList {
 
     init() throws {
         var head = ""
-        let list = try Tree.text("Tests/Golden/store-calls.md")
+        let list = try Tree.text("Tests/Data/Golden/store-calls.md")
         for line in list.split(separator: "\n", omittingEmptySubsequences: false) {
             guard line.hasPrefix("| ") else { continue }
             let cells = line.split(separator: "|", omittingEmptySubsequences: false).dropFirst().dropLast().map {

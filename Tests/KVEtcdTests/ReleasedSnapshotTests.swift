@@ -1,4 +1,4 @@
-// A snapshot file of the first released format (`Tests/Released/1`).
+// A snapshot file of the first released format (`Tests/Data/Released/1`).
 import KVCore
 import KVEtcd
 import TestSupport
@@ -8,7 +8,7 @@ import Testing
     let root = #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined()
     let folder = Shell.temporaryDirectory()
     defer { Shell.remove(folder) }
-    #expect(Shell.run("gzip -dc \(root)/Released/1/snapshot.db.gz > \(folder)/snapshot.db") == "")
+    #expect(Shell.run("gzip -dc \(root)/Data/Released/1/snapshot.db.gz > \(folder)/snapshot.db") == "")
     let contents = try SnapshotContents(path: "\(folder)/snapshot.db")
     #expect(contents.revision == Revision(186) && contents.compactRevision == Revision(100))
     #expect(contents.records.count == 56 && contents.leases.count == 2)

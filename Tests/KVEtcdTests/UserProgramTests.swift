@@ -57,7 +57,7 @@ struct UserProgramTests {
         defer { members.end() }
         let tests = #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined()
         let data = members.data("alone")
-        #expect(Shell.run("mkdir \(data) && tar -C \(data) -xzf \(tests)/Released/1/alone.tar.gz") == "")
+        #expect(Shell.run("mkdir \(data) && tar -C \(data) -xzf \(tests)/Data/Released/1/alone.tar.gz") == "")
         try await start(members)
         let before = members.etcdctl("alone", "get --prefix key-")
         for command in Self.setup { #expect(!members.etcdctl("alone", command).contains("[exit"), "\(command)") }

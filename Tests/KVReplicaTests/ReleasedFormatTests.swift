@@ -1,5 +1,5 @@
 // Data in the first released format can be read, and messages to its members use their format. The bytes are in
-// `Tests/Released/1`, whose README says how they were made; they are never regenerated.
+// `Tests/Data/Released/1`, whose README says how they were made; they are never regenerated.
 import Glibc
 import KVCore
 import KVReplica
@@ -8,7 +8,7 @@ import Testing
 
 enum Released {
     /// The folder of the format.
-    static let folder = "\(#filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined())/Released/1"
+    static let folder = "\(#filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined())/Data/Released/1"
 
     /// The lines of a file: a name, then bytes in hexadecimal digits.
     static func bytes(_ name: String) throws -> [(name: String, bytes: [UInt8])] {

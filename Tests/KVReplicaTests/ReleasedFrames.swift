@@ -1,5 +1,5 @@
 // One message of each kind that members of the first released format exchange, and one command of each kind in their
-// logs. `Tests/Released/1/frames.txt` has the bytes that the program of that format encodes for them.
+// logs. `Tests/Data/Released/1/frames.txt` has the bytes that the program of that format encodes for them.
 import KVCore
 import Raft
 

@@ -1,5 +1,5 @@
 // Leases at a single peer: refused settings, the required order of reads and clock reports, and answers of hostile or
-// differently configured peers. Scenarios show whole clusters (`Tests/RaftScenarios/lease*.txt`).
+// differently configured peers. Scenarios show whole clusters (`Tests/Data/RaftScenarios/lease*.txt`).
 
 import Raft
 import Testing

@@ -1,4 +1,4 @@
-// Scenarios as texts: Tests/RaftScenarios/*.txt hold commands (`> ...`) with the transcript under each. `UPDATE=1`
+// Scenarios as texts: Tests/Data/RaftScenarios/*.txt hold commands (`> ...`) with the transcript under each. `UPDATE=1`
 // rewrites them; read the difference before you commit it. Commands: cluster N [learners a b | witness a] · tick P N ·
 // pass N (ticks for all) · campaign P · elect P (until it leads) · settle trace · deliver N · propose P text [fence T]
 // · read P n · transfer P [Q] members P voters a b [learners c] [witness d] · byhand P · save P · crash P · restart P
@@ -11,7 +11,7 @@ import Glibc
 import Raft
 import Testing
 
-private let folder = #filePath.split(separator: "/").dropLast(2).reduce("") { $0 + "/" + $1 } + "/RaftScenarios"
+private let folder = #filePath.split(separator: "/").dropLast(2).reduce("") { $0 + "/" + $1 } + "/Data/RaftScenarios"
 /// The names of all scenarios.
 private let names: [String] = {
     guard let listing = opendir(folder) else { return [] }
@@ -35,7 +35,8 @@ func `a scenario goes as written`(_ name: String) throws {
     let result = play(text)
     if getenv("UPDATE") != nil { return write(result, to: path) }
     #expect(
-        result == text, "differs; to see how: UPDATE=1 make check FILTER=RaftTests && git diff Tests/RaftScenarios")
+        result == text, "differs; to see how: UPDATE=1 make check FILTER=RaftTests && git diff Tests/Data/RaftScenarios"
+    )
 }
 
 private func read(_ path: String) -> String? {

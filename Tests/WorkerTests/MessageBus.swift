@@ -1,4 +1,4 @@
-// A message bus of a test's own, with one of the programs in `Tests/Tools` on it.
+// A message bus of a test's own, with one of the programs in `Tests/Support/Tools` on it.
 import Glibc
 import System
 import TestSupport
@@ -9,7 +9,7 @@ let canRunBus =
 
 /// Runs `body` with the folder of the bus, in which its socket is `bus`, and the program's process.
 func withBus(_ program: String, _ body: (String, pid_t) async throws -> Void) async throws {
-    let tools = #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/Tools/"
+    let tools = #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/Support/Tools/"
     try await inScratch { root in
         let bus = try Subprocess.launch(
             ["dbus-daemon", "--session", "--nofork", "--nopidfile", "--address=unix:path=\(root)/bus"],

@@ -42,7 +42,7 @@ def drill(program: Path) -> None:
 
 
 def dashboard(program: Path) -> None:
-    script, picture = ROOT / "Tests/Health/dashboard.py", DOCS / "operate/dashboard.png"
+    script, picture = ROOT / "Tests/System/health/dashboard.py", DOCS / "operate/dashboard.png"
     print(run(sys.executable, "-B", script, "--program", program, "--picture", picture), end="")
 
 

@@ -12,8 +12,7 @@ PROGRAM = Path(".build/release/tern")
 # The excluded parts of chaos are tests: no package contains them.
 SOURCES = [
     "Sources", "chaos", "packaging", "Package.*", "scripts/build.sh", ":(exclude)*.md",
-    ":(exclude)chaos/Simulation/ClusterSimulation", ":(exclude)chaos/standing", ":(exclude)chaos/verdict",
-    ":(exclude)chaos/check.sh",
+    ":(exclude)chaos/Simulation/ClusterSimulation", ":(exclude)chaos/check.sh",
 ]
 COMMAND_SECONDS_MAX = 12 * 3600
 CLEAN_UP_SECONDS_MAX = 120

@@ -31,7 +31,7 @@ class Need(enum.Enum):
 WAITS = re.compile(
     r"\bawait\b|\.wait\(\)|blockUntil|usleep|popen|Shell\.|Subprocess|ChildProcess|InstalledCluster|\.enabled\("
 )
-# The variable in which `Tests/Tools/containerd.sh` passes its socket.
+# The variable in which `Tests/Support/Tools/containerd.sh` passes its socket.
 RUNTIME_VARIABLE = "TERN_TEST_RUNTIME"
 MACHINE_TARGETS = {"DurabilityTests", "SystemTests", "WorkerTests"}
 

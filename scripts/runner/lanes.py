@@ -105,7 +105,7 @@ def command(job: Job, bundle: Path, every_test: list[Test]) -> list[str]:
         case Need.SERVERS if can_part():
             return [*APART, *words]
         case Need.RUNTIME if can_make_hosts():
-            return ["bash", "Tests/Tools/containerd.sh", "run", *words]
+            return ["bash", "Tests/Support/Tools/containerd.sh", "run", *words]
         case Need.DEBIAN:
             script = ["env", f"PROGRAM={bundle.with_name('tern')}", "sh", "scripts/test-debian.sh"]
             return ["timeout", "--foreground", "-k", "60", str(DEBIAN_SECONDS_MAX), *script]

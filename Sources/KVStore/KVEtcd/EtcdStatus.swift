@@ -1,5 +1,5 @@
 // etcd's error codes and messages, which clients compare. No other file defines them. A test checks that
-// Tests/Golden/store-calls.md lists each error with its call and the test that covers it.
+// Tests/Data/Golden/store-calls.md lists each error with its call and the test that covers it.
 import KVCore
 import KVReplica
 import NetGRPC

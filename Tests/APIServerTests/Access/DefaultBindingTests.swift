@@ -1,4 +1,5 @@
-// The bindings of the default roles, compared with the table of Kubernetes' own (`Golden/policy/default-bindings.tsv`).
+// The bindings of the default roles, compared with the table of Kubernetes' own
+// (`Data/Golden/policy/default-bindings.tsv`).
 import API
 import Access
 import Foundation
@@ -28,7 +29,7 @@ import Testing
 
     @Test func `the default roles are bound to exactly the subjects that they have in Kubernetes`() throws {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("Golden/policy/default-bindings.tsv")
+            .deletingLastPathComponent().appendingPathComponent("Data/Golden/policy/default-bindings.tsv")
         let wanted = try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init).filter {
             !$0.hasPrefix("#")
         }

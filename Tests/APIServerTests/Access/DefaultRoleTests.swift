@@ -1,5 +1,5 @@
 // The permissions of each default role, over all resources, verbs and scopes, compared with the table of Kubernetes'
-// own default roles (`Golden/policy/default-roles.tsv`).
+// own default roles (`Data/Golden/policy/default-roles.tsv`).
 import API
 import Access
 import Foundation
@@ -50,7 +50,7 @@ private struct RoleTable {
 
     init() throws {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("Golden/policy/default-roles.tsv")
+            .deletingLastPathComponent().appendingPathComponent("Data/Golden/policy/default-roles.tsv")
         var known = Set(SchemaTable().served.map { "\($0.group) \($0.plural)" })
         for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") where !line.hasPrefix("#") {
             let columns = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)

@@ -210,7 +210,7 @@ private final class LocalIssuer: Sendable {
     /// Tokens that another program signed, one for each algorithm.
     @Test func `every algorithm is verified, and only with a key of its own type`() throws {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("Golden/tokens/algorithms.json")
+            .deletingLastPathComponent().appendingPathComponent("Data/Golden/tokens/algorithms.json")
         let golden = try JSON.parse([UInt8](try Data(contentsOf: file)))
         let keys = WebKey.keys(golden)
         #expect(keys.count == 4)

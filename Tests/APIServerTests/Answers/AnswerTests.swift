@@ -1,5 +1,5 @@
 // Every recorded exchange that our kinds can answer, repeated against a whole server: status, reason, message, details
-// and objects must be those of the real one. `Golden/api/differences.tsv` lists the known differences with their
+// and objects must be those of the real one. `Data/Golden/api/differences.tsv` lists the known differences with their
 // reasons; an entry that no longer differs fails the test.
 import API
 import APIServer

@@ -25,7 +25,7 @@ struct RecordedAnswer: Sendable, CustomStringConvertible {
     }
 
     static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appendingPathComponent("Golden/api")
+        .deletingLastPathComponent().appendingPathComponent("Data/Golden/api")
 
     static func all(_ file: String = "answers") throws -> [RecordedAnswer] {
         let text = try String(contentsOf: folder.appendingPathComponent("\(file).jsonl"), encoding: .utf8)

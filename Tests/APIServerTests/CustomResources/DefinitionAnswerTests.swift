@@ -1,5 +1,5 @@
 // Recorded exchanges about CustomResourceDefinitions and their objects, repeated against a whole server with its loops.
-// What differs stands with its reason in `Golden/api/definition-differences.tsv`.
+// What differs stands with its reason in `Data/Golden/api/definition-differences.tsv`.
 import API
 import APIServer
 import Controllers

@@ -1,5 +1,5 @@
 // What the page shows, as functions from the API's answers to values and texts. No document, no network, no clock: the
-// time is an argument. Tests/Dashboard/data.test.mjs runs them without a browser.
+// time is an argument. Tests/ClusterTests/Dashboard/data.test.mjs runs them without a browser.
 
 /** Objects of a Table answer with their cells by column name. An event of a watch names its columns once. */
 export function rows(table, columns = names(table)) {

@@ -1,5 +1,5 @@
 // What the first screen says, as functions of the page's state. No document, no network, no clock. The headline, the
-// picture and the costs all come from `survey`, so that they agree. Tests/Dashboard/survival.test.mjs runs them.
+// picture and the costs all come from `survey`, so that they agree. Tests/ClusterTests/Dashboard/survival.test.mjs runs them.
 //
 // Each member of the state is a source: `{value, at, failure, isFollowed}`. At the time `at` the value was last
 // current, and `isFollowed` says that a watch keeps it so. A tone is "ok", "busy", "bad" or "unknown".

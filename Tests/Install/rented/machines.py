@@ -1,1 +1,0 @@
-../year/machines.py
