@@ -99,7 +99,7 @@ test-example: ## tern test must find the bugs of the example operator, and pass 
 test-health: ## cause each fault of a list, and check that every signal of health shows it; needs root: WHAT="hung-disk ..." OPTIONS=--help
 	$(call daily,--product tern)
 	@sh scripts/packages.sh health
-	@python3 -B Tests/System/health --program $(programs)/tern $(OPTIONS) $(WHAT)
+	@python3 -B -m Tests.System.health --program $(programs)/tern $(OPTIONS) $(WHAT)
 
 .PHONY: test-encryption
 test-encryption: ## switch the encryption of pod traffic on and off under load, with faults in between; needs root: FAMILIES=IPv6
@@ -113,7 +113,7 @@ ifeq ($(origin PROGRAM),file)
 	$(call daily,--product tern)
 endif
 	@sh scripts/packages.sh verdict
-	@PYTHONPATH=chaos:Tests/Support:Tests/System python3 -B -m verdict --program '$(if $(filter file,$(origin PROGRAM)),$(programs)/tern,$(PROGRAM))' \
+	@python3 -B -m Tests.System.verdict --program '$(if $(filter file,$(origin PROGRAM)),$(programs)/tern,$(PROGRAM))' \
 		$(addprefix --faults ,$(FAULTS)) $(if $(filter file,$(origin SEED)),,--seed $(SEED)) $(OPTIONS)
 
 .PHONY: test-tutorial test-reach pictures
@@ -122,18 +122,18 @@ test-tutorial: ## run the commands of the tutorial or of PAGE=operate/ingress.md
 	@sh scripts/packages.sh build
 	@$(if $(PAGE),sh scripts/clients.sh .build/tools)
 	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PWD/.build/tools:$$PATH" \
-		python3 -B Tests/System/tutorial --program $(programs)/tern $(addprefix --page ,$(PAGE)) $(OPTIONS)
+		python3 -B -m Tests.System.tutorial --program $(programs)/tern $(addprefix --page ,$(PAGE)) $(OPTIONS)
 
 test-reach: ## try the manual's load balancers and firewall rules; needs root: WHAT="haproxy nginx doctor firewall"
 	$(call daily,--product tern)
 	@sh scripts/packages.sh reach
 	@tools=$$(sh scripts/kubectl.sh "$$PWD/.build/tools") && PATH="$$tools:$$PATH:/usr/sbin" \
-		python3 -B Tests/System/reach --program $(programs)/tern $(WHAT)
+		python3 -B -m Tests.System.reach --program $(programs)/tern $(WHAT)
 
 pictures: ## make the manual's pictures again; needs root and chromium: WHAT="architecture modules fencing drill dashboard"
 	$(call daily,--product tern)
 	@sh scripts/packages.sh build
-	@python3 -B scripts/pictures --program $(programs)/tern $(WHAT)
+	@python3 -B -m scripts.pictures --program $(programs)/tern $(WHAT)
 
 test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
 	$(call program,tern)
@@ -143,7 +143,7 @@ test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT=
 .PHONY: test-release
 test-release: ## run every test target on the release build, or go on with that; needs root: WHAT="sim fuzz" SEED=n E2E=path IMAGES="path ..."
 	@sh scripts/packages.sh runner
-	@PYTHONPATH=scripts python3 -B -u -m release $(WHAT) $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
+	@python3 -B -u -m scripts.release $(WHAT) $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
 		$(if $(E2E),--e2e '$(E2E)') $(addprefix --image ,$(IMAGES))
 
 lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff and mypy
@@ -174,7 +174,7 @@ chaos: ## faults of every kind while clients work, then outages of workers, 20 m
 	@sh scripts/packages.sh chaos || echo "going on without faults of clocks"
 	$(call daily,--product tern)
 	$(call daily,--product chaos)
-	PYTHONPATH=chaos:Tests/Support python3 -B -m standing --program $(programs)/tern --outages '$(or $(OUTAGES),$(if $(FAULTS),0,8))' \
+	python3 -B -m Tests.Support.standing --program $(programs)/tern --outages '$(or $(OUTAGES),$(if $(FAULTS),0,8))' \
 		$(if $(filter file,$(origin SEED)),,--seed $(SEED)) -- \
 		$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
 		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
@@ -188,27 +188,27 @@ chaos-check: ## plant known mistakes in a copy of the quick build: chaos must fi
 
 soak: ## repeat each sort of churn and fail if memory, descriptors, threads, metrics or disk grow, 20 minutes; needs root: MINUTES=n CHURNS="exec pods ..."
 	$(call quietly,--product tern)
-	python3 bench/soak.py .build/release/tern $(addprefix --minutes ,$(MINUTES)) $(if $(CHURNS),--churns $(CHURNS))
+	python3 -B -m bench.soak .build/release/tern $(addprefix --minutes ,$(MINUTES)) $(if $(CHURNS),--churns $(CHURNS))
 
 bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, ha, scale, objects or overload, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
 	@sh scripts/packages.sh drivers
 	$(call quietly,--product tern)
-	/usr/bin/python3 bench/workers.py .build/release/tern
+	/usr/bin/python3 -B -m bench.workers .build/release/tern
 else ifeq ($(WHAT),definitions)
 	$(call quietly,--product tern)
-	python3 bench/definitions.py .build/release/tern
+	python3 -B -m bench.definitions .build/release/tern
 else ifeq ($(WHAT),ha)
 	@sh scripts/packages.sh ha
 	$(call quietly,--product tern)
-	python3 -B bench/ha .build/release/tern --upstream '$(UPSTREAM)' $(if $(filter file,$(origin KILLS)),,--count $(KILLS)) $(OPTIONS)
+	python3 -B -m bench.ha .build/release/tern --upstream '$(UPSTREAM)' $(if $(filter file,$(origin KILLS)),,--count $(KILLS)) $(OPTIONS)
 else ifeq ($(WHAT),encryption)
 	@sh scripts/packages.sh encryption
 	$(call quietly,--product tern)
-	python3 -B bench/encryption.py .build/release/tern $(OPTIONS)
+	python3 -B -m bench.encryption .build/release/tern $(OPTIONS)
 else ifeq ($(WHAT),idle)
 	$(call quietly,--product tern)
-	python3 bench/idle.py .build/release/tern $(OPTIONS)
+	python3 -B -m bench.idle .build/release/tern $(OPTIONS)
 else ifeq ($(WHAT),api)
 	$(call quietly,--product tern)
 	$(call quietly,--product bench)
@@ -226,7 +226,7 @@ else ifneq ($(filter objects overload,$(WHAT)),)
 else ifeq ($(WHAT),workloads)
 	@sh scripts/packages.sh etcd
 	$(call quietly,--product tern)
-	python3 bench/workloads.py .build/release/tern --upstream '$(UPSTREAM)'
+	python3 -B -m bench.workloads .build/release/tern --upstream '$(UPSTREAM)'
 else
 	@sh scripts/packages.sh etcd
 	$(call quietly,--product tern)

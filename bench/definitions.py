@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Measures what CustomResourceDefinitions cost: three masters in a network namespace of their own, COUNT definitions.
 
-usage: definitions.py TERN [COUNT]
+usage: bench.definitions TERN [COUNT]
 
 The sizes are those of public projects: 66 KB on average, the largest 380 KB; the text compresses as theirs does. Prints
 how long a create takes, when each master serves the new kind, the memory of each master, and other requests before and
@@ -22,13 +21,13 @@ import time
 import zlib
 from pathlib import Path
 
-from Harness.api import PORT, Connection
-from Harness.commands import run
-from Harness.masters import Masters
-from Harness.network import isolate
-from Harness.processes import Processes, status
-from Harness.program import exit_on_signal, exit_with
-from Harness.waiting import Patience
+from Tests.Support.Harness.api import PORT, Connection
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.masters import Masters
+from Tests.Support.Harness.network import isolate
+from Tests.Support.Harness.processes import Processes, status
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness.waiting import Patience
 
 ADDRESSES = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]  # of this namespace's loopback device
 KILOBYTES = [8, 12, 16, 20, 25, 30, 35, 45, 55, 70, 90, 370]

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures the TCP throughput between pods on two workers of a development cluster, with and without encryption.
 
 Needs root. This machine's iperf3 runs in the pods' network namespaces. Both workers share this machine's processors.
@@ -10,9 +9,9 @@ import statistics
 import subprocess
 from pathlib import Path
 
-from Harness.devcluster import DevCluster, new_folder
-from Harness.program import ENDINGS, exit_on_signal, exit_with
-from Harness.waiting import Patience
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.program import ENDINGS, exit_on_signal, exit_with
+from Tests.Support.Harness.waiting import Patience
 
 wait = Patience(120).wait
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures the CPU time of an idle development cluster, and what its masters write to their disks. Needs root.
 
 The cluster has no pods, and a worker's time includes its node proxy's, but not containerd's. Each master's data is on
@@ -12,9 +11,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from Harness.devcluster import DevCluster
-from Harness.processes import cpu_seconds
-from Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
+from Tests.Support.Harness.devcluster import DevCluster
+from Tests.Support.Harness.processes import cpu_seconds
+from Tests.Support.Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
 
 MASTERS: list[str] = ["m1", "m2", "m3"]
 HOSTS: list[str] = [*MASTERS, "w1", "w2"]

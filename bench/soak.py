@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Repeats each sort of churn on a development cluster of its own, and fails if something grows. Needs root.
 
 A churn runs in rounds, with new names each time, and removes what it made. After the warm-up, each round ends with a
@@ -21,12 +20,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from Harness import Failure
-from Harness.api import Connection
-from Harness.devcluster import DevCluster, new_folder
-from Harness.processes import status
-from Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
-from Harness.waiting import UNANSWERED
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.api import Connection
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.processes import status
+from Tests.Support.Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
+from Tests.Support.Harness.waiting import UNANSWERED
 
 Object = dict[str, Any]
 # By host and measure.

@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """Measures a worker: pod starts beside the runtime's own time, memory with 110 pods, and Services in the kernel.
 
-usage: workers.py TERN [--only starts together services] [--starts 50] [--pods 100] [--services 10000]
+usage: bench.workers TERN [--only starts together services] [--starts 50] [--pods 100] [--services 10000]
 
 Starts a development cluster in a new directory, with `tern up`, and removes it at the end. The runtime's own time is
 that of the CRI calls that start a pod with one container, sent to the same containerd with the same image in turn with
@@ -17,12 +16,13 @@ import time
 from pathlib import Path
 
 import grpc
-from Harness.api import Connection
-from Harness.devcluster import DevCluster, new_folder
-from Harness.network import entered
-from Harness.processes import cpu_seconds, status
-from Harness.program import exit_on_signal, exit_with
-from Harness.wire import encode
+
+from Tests.Support.Harness.api import Connection
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.processes import cpu_seconds, status
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness.wire import encode
 
 PARTS = ["starts", "together", "services"]
 IMAGE, WORKER = "tern.local/tools:1", "w1"

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Compares how fast Kubernetes and Tern place workloads: pods, Jobs and a rollout, on nodes without kubelets.
 
-usage: workloads.py TERN [--upstream DIR] [--only NAME] [--nodes 1000] [--pods 5000] [--jobs 1000] [--replicas 1000]
+usage: bench.workloads TERN [--upstream DIR] [--only NAME] [--nodes 1000] [--pods 5000] [--jobs 1000] [--replicas 1000]
 
 DIR contains kube-apiserver, kube-scheduler and kube-controller-manager; etcd is on PATH. Each system runs alone, in a
 network namespace of its own: three masters of Tern; three members of etcd with one server of each kind. First at a
@@ -21,13 +20,14 @@ import threading
 import time
 from pathlib import Path
 
-import definitions
-from definitions import ADDRESSES, PATIENCE
-from Harness import upstream
-from Harness.api import PORT, Connection
-from Harness.network import isolate
-from Harness.processes import Processes, cpu_seconds, status
-from Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness import upstream
+from Tests.Support.Harness.api import PORT, Connection
+from Tests.Support.Harness.network import isolate
+from Tests.Support.Harness.processes import Processes, cpu_seconds, status
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+
+from . import definitions
+from .definitions import ADDRESSES, PATIENCE
 
 PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 MISSING = """no {} in {!r}. Get the programs, outside this tree, and name their directory:

@@ -1,7 +1,7 @@
 #!/bin/sh
-# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Tests/Support/Harness and on Python
-# outside Tests. It passes over the files of lint-exempt.txt. `lint.sh changed` reads only files that differ from the
-# upstream branch.
+# `make lint`: swift format on Swift, ShellCheck on shell, Ruff on Python, and mypy on Python outside Tests and on the
+# packages Harness, standing and verdict. It passes over the files of lint-exempt.txt. `lint.sh changed` reads only files
+# that differ from the upstream branch.
 set -eu
 cd "$(dirname "$0")/.."
 tools=.build/tools
@@ -54,10 +54,8 @@ on "$shell" shellcheck --external-sources || status=1
 python=$(of_language py 'python3?')
 [ -z "$python" ] || get_python_linters
 on "$python" "$tools/lint/bin/ruff" check --quiet --config scripts/ruff.toml || status=1
-# A folder at a time, because each program has a `__main__` and imports its neighbours by their bare names.
-typed=$(echo "$python" | awk '!/^Tests\// || /^Tests\/Harness\//')
-for folder in $(on "$typed" dirname | sort -u); do
-  on "$(echo "$typed" | grep "^\(\./\)\?${folder#.}/\?[^/]*\$")" "$tools/lint/bin/mypy" --strict --no-error-summary \
-    --cache-dir ".build/mypy/$folder" || status=1
-done
+# The runner and the example stand alone, and import their modules by bare names.
+typed=$(echo "$python" | awk '!/^Tests\// || /^Tests\/(Support\/(Harness|standing)|System\/verdict)\//')
+on "$typed" env MYPYPATH=scripts/runner:examples/operator "$tools/lint/bin/mypy" --strict --no-error-summary \
+  --explicit-package-bases --cache-dir .build/mypy || status=1
 exit $status

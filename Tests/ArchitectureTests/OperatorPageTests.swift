@@ -5,8 +5,7 @@ import Testing
 
 @Suite struct OperatorPageTests {
     @Test func `the plan for installed machines names every command of the operators' pages`() {
-        let output = Shell.run(
-            "python3 -B -m unittest discover -s '\(root.path)/Tests/System/install/manual' -p test_plan.py")
+        let output = Shell.run("cd '\(root.path)' && python3 -B -m unittest Tests.System.install.manual.test_plan")
         #expect(output.hasSuffix("OK\n"), "\(output)")
     }
 }

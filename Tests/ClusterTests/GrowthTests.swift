@@ -9,9 +9,9 @@ extension ClusterTests {
         // The quick build reads JSON nine times slower, so that the largest objects make its masters miss probes.
         let size = try cluster.tern("version").contains("quick build") ? ["--bytes-max", "130000"] : []
         for seed in 1...max(1, (getenv("TIMES").flatMap { Int(String(cString: $0)) } ?? 1) / 5) {
-            let script = "\(TestCluster.clients)/../../System/twin/growth.py"
+            let python: [String] = ["env", "PYTHONPATH=\(TestCluster.clients)/../../..", "python3", "-B"]
             let result = try cluster.attempt(
-                program: ["python3", "-B", script, "--seed", "\(seed)"] + size, timeoutSeconds: 540)
+                program: python + ["-m", "Tests.System.twin.growth", "--seed", "\(seed)"] + size, timeoutSeconds: 540)
             try #require(result.status == 0, "\(result.output)")
         }
     }

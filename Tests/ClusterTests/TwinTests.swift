@@ -6,11 +6,10 @@ import Testing
     .enabled(
         if: TernProgram.path != nil && Shell.has("micromamba"), "needs the program beside the tests, and micromamba"))
 struct TwinTests {
-    private static let folder =
-        #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/System/twin"
+    private static let checkout: String = #filePath.split(separator: "/").dropLast(3).reduce("") { "\($0)/\($1)" }
 
-    @Test func `the twin's comparisons, lists, encodings and shrinking work`() {
-        let output = Shell.run("python3 -B -m unittest discover -s \(Self.folder)")
+    @Test func `the unit tests of the twin and of the other Python code pass`() {
+        let output = Shell.run("cd \(Self.checkout) && python3 -B -m unittest $(find Tests scripts -name 'test_*.py')")
         #expect(output.hasSuffix("OK\n"), "\(output)")
     }
 
@@ -34,8 +33,9 @@ struct TwinTests {
     func `a worker and a stock kubelet agree`() { compare("--mode node --steps 6") }
 
     private func compare(_ options: String) {
+        let script: String = "\(Self.checkout)/Tests/System/twin/run.sh"
         let output = Shell.run(
-            "sh \(Self.folder)/run.sh --program \(TernProgram.command) --seed 1 \(options) && echo agreed")
+            "sh \(script) --program \(TernProgram.command) --seed 1 \(options) && echo agreed")
         #expect(output.hasSuffix("\n0 distinct differences\nagreed\n"), "\(output)")
     }
 }

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 private enum ClientScript {
-    static let folder = #filePath.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" } + "/Clients"
+    static let checkout: String = #filePath.split(separator: "/").dropLast(3).reduce("") { "\($0)/\($1)" }
 
     static func canImport(_ module: String) -> Bool {
         Shell.run("/usr/bin/python3 -c 'import \(module)' && echo yes") == "yes\n"
@@ -19,7 +19,9 @@ private enum ClientScript {
     static func run(_ name: String) -> String {
         let data = Shell.temporaryDirectory()
         defer { Shell.remove(data) }
-        return Shell.run("timeout -k 30 420 /usr/bin/python3 -B \(folder)/\(name) \(TernProgram.command) \(data)")
+        return Shell.run(
+            "timeout -k 30 420 /usr/bin/python3 -B -m Tests.KVEtcdTests.Clients.\(name) \(TernProgram.command) \(data)",
+            environment: ["PYTHONPATH": checkout])
     }
 }
 
@@ -28,22 +30,22 @@ private enum ClientScript {
 struct PublicProgramTests {
     @Test(.enabled(if: ClientScript.hasPatroni, "needs Debian's patroni, python3-etcd and postgresql"))
     func `Patroni keeps its primary when the store's leader dies, and replaces a primary that ends`() {
-        #expect(ClientScript.run("with_patroni.py") == "passed\n")
+        #expect(ClientScript.run("with_patroni") == "passed\n")
     }
 
     @Test(.enabled(if: ClientScript.canImport("etcd3gw"), "needs Debian's python3-etcd3gw"))
     func `OpenStack's client keeps its lock and its lease when the leader dies`() {
-        #expect(ClientScript.run("with_etcd3gw.py") == "passed\n")
+        #expect(ClientScript.run("with_etcd3gw") == "passed\n")
     }
 
     @Test(
         .enabled(if: Shell.has("coredns") && ClientScript.canImport("dns"), "needs CoreDNS; make test-all fetches it"))
     func `CoreDNS answers with the store's records when the leader dies`() {
-        #expect(ClientScript.run("with_coredns.py") == "passed\n")
+        #expect(ClientScript.run("with_coredns") == "passed\n")
     }
 
     @Test(.enabled(if: Shell.has("kube-apiserver"), "needs kube-apiserver; make test-all fetches it"))
     func `kube-apiserver keeps its objects, watches and pages when the leader dies`() {
-        #expect(ClientScript.run("with_kube_apiserver.py") == "passed\n")
+        #expect(ClientScript.run("with_kube_apiserver") == "passed\n")
     }
 }

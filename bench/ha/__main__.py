@@ -10,13 +10,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import hardships
-import report
-from clients import Client, Wait
-from Harness.processes import cpu_seconds, status
-from Harness.program import exit_on_signal, exit_with
-from planes import ADDRESSES, Balancer, Fault, Kubernetes, Plane, wait
-from report import Endurance, Row
+from Tests.Support.Harness.processes import cpu_seconds, status
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+
+from . import hardships, report
+from .clients import Client, Wait
+from .planes import ADDRESSES, Balancer, Fault, Kubernetes, Plane, wait
+from .report import Endurance, Row
 
 RESULTS: Path = Path(__file__).resolve().parents[1] / "results"
 # Twice the number of masters, so that each has some.

@@ -5,8 +5,9 @@ import signal
 from collections.abc import Iterator
 from pathlib import Path
 
-from Harness.processes import Processes
-from planes import ADDRESSES, Plane
+from Tests.Support.Harness.processes import Processes
+
+from .planes import ADDRESSES, Plane
 
 SYNC_MILLISECONDS: list[int] = [10, 100, 700, 3000]
 ROUND_TRIP_MILLISECONDS: list[int] = [20, 200]

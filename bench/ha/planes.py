@@ -8,12 +8,19 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from Harness import Failure, balancers
-from Harness.devcluster import DevCluster, address, new_folder
-from Harness.faults import drop, signal_host, stop_dropping
-from Harness.processes import Processes
-from Harness.upstream import CERTIFICATE, KEY_FLAGS, TOKEN_FLAG, make_administrator, make_certificate, member_flags
-from Harness.waiting import Patience
+from Tests.Support.Harness import Failure, balancers
+from Tests.Support.Harness.devcluster import DevCluster, address, new_folder
+from Tests.Support.Harness.faults import drop, signal_host, stop_dropping
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.upstream import (
+    CERTIFICATE,
+    KEY_FLAGS,
+    TOKEN_FLAG,
+    make_administrator,
+    make_certificate,
+    member_flags,
+)
+from Tests.Support.Harness.waiting import Patience
 
 ADDRESSES: dict[str, str] = {host: address(host) for host in ("m1", "m2", "m3")}
 SECONDS_MAX: int = 300

@@ -2,16 +2,16 @@
 
 import argparse
 import shutil
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
-import diagrams
-from Harness.commands import run
-from Harness.devcluster import DevCluster, new_folder
-from Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness import ROOT, module_command
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.program import exit_on_signal, exit_with
 
-ROOT: Path = Path(__file__).resolve().parents[2]
+from . import diagrams
+
 DOCS: Path = ROOT / "docs"
 BROWSER: tuple[str, ...] = (
     "chromium",
@@ -42,8 +42,8 @@ def drill(program: Path) -> None:
 
 
 def dashboard(program: Path) -> None:
-    script, picture = ROOT / "Tests/System/health/dashboard.py", DOCS / "operate/dashboard.png"
-    print(run(sys.executable, "-B", script, "--program", program, "--picture", picture), end="")
+    command, picture = module_command("Tests.System.health.dashboard"), DOCS / "operate/dashboard.png"
+    print(run(*command, "--program", program, "--picture", picture), end="")
 
 
 DIAGRAMS: dict[str, tuple[Path, Callable[[], str]]] = {

@@ -66,9 +66,9 @@ class FakeTargets(unittest.TestCase):
 
     def start(self, *words: str, **variables: str) -> subprocess.Popen[str]:
         self.write(".build/calls")
-        environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "scripts"), **variables}
+        environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), **variables}
         return subprocess.Popen(
-            [sys.executable, "-B", "-m", "release", *words], cwd=self.folder, env=environment, text=True,
+            [sys.executable, "-B", "-m", "scripts.release", *words], cwd=self.folder, env=environment, text=True,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def release(self, *words: str, status: int = 0, **variables: str) -> str:

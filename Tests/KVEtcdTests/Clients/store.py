@@ -12,10 +12,10 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from Harness import upstream
-from Harness.api import Connection
-from Harness.processes import Processes
-from Harness.waiting import UNANSWERED, Patience
+from Tests.Support.Harness import upstream
+from Tests.Support.Harness.api import Connection
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
 
 PATIENCE_SECONDS = 90
 _given = set()

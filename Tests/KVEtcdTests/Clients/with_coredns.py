@@ -4,7 +4,8 @@ import json
 import dns.exception
 import dns.message
 import dns.query
-from store import Store, encoded, eventually, free_port
+
+from .store import Store, encoded, eventually, free_port
 
 port = free_port()
 KEY = "/skydns/test/example/web/"

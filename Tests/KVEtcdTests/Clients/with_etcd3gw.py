@@ -5,7 +5,7 @@ import queue
 from etcd3gw.client import Etcd3Client
 from etcd3gw.watch import Watcher
 
-from store import PATIENCE_SECONDS, Store
+from .store import PATIENCE_SECONDS, Store
 
 os.environ["no_proxy"] = "127.0.0.1"
 

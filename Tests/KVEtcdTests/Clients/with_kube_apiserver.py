@@ -4,9 +4,10 @@ import secrets
 import ssl
 from pathlib import Path
 
-from Harness import upstream
-from Harness.api import Connection
-from store import PATIENCE_SECONDS, Store, eventually, free_port
+from Tests.Support.Harness import upstream
+from Tests.Support.Harness.api import Connection
+
+from .store import PATIENCE_SECONDS, Store, eventually, free_port
 
 port, token = free_port(), secrets.token_hex()
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -6,7 +6,7 @@ import pwd
 import shutil
 import subprocess
 
-from store import PATIENCE_SECONDS, Store, ask, eventually, free_port
+from .store import PATIENCE_SECONDS, Store, ask, eventually, free_port
 
 programs = max(glob.glob("/usr/lib/postgresql/*/bin"))
 servers = {name: {"api": free_port(), "sql": free_port()} for name in ("one", "two")}

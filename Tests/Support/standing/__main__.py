@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from enum import StrEnum, auto
 from pathlib import Path
 
-from Harness import Failure
-from Harness.api import PORT
-from Harness.devcluster import DevCluster, address
-from Harness.program import ENDINGS, exit_with
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.api import PORT
+from Tests.Support.Harness.devcluster import DevCluster, address
+from Tests.Support.Harness.program import ENDINGS, exit_with
 
 from . import image, outages
 from .client import Access
@@ -141,7 +141,7 @@ def run(cluster: DevCluster, masters: list[str], command: list[str], planned: li
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python3 -m standing", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python3 -m Tests.Support.standing", description=__doc__)
     parser.add_argument("--program", type=Path, required=True, help="tern")
     parser.add_argument("--outages", default="0", help="a number of random ones, or like 'cable:w1:35 stall:w2:8'")
     parser.add_argument("--seed", type=int, help="decides the random outages")

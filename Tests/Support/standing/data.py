@@ -9,9 +9,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from Harness import Failure
-from Harness.network import entered
-from Harness.waiting import Overdue, Patience
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import Overdue, Patience
 
 from . import applications, objects
 from .applications import NAMESPACE

@@ -9,7 +9,7 @@ import sys
 import tarfile
 from pathlib import Path
 
-from Harness.commands import Commands, attempt
+from Tests.Support.Harness.commands import Commands, attempt
 
 NAME: str = "example.com/standing:1"
 PYTHON: str = os.path.realpath(sys.executable)

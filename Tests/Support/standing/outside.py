@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from Harness.api import Credentials, field
+from Tests.Support.Harness.api import Credentials, field
 
 from . import image
 from .client import FAILED, Access, Client, Refused, explain, fetch, observe

@@ -10,10 +10,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from Harness import Failure
-from Harness.commands import run
-from Harness.network import entered
-from Harness.waiting import Overdue, Patience
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import Overdue, Patience
 
 from . import image, law, objects, outside
 from .client import FAILED, Client, fetch, observe

@@ -5,13 +5,14 @@ import sys
 import time
 from pathlib import Path
 
-import kubeadm
-from Harness.program import exit_on_signal
-from life import LIFE
-from machines import HERE, Lab
-from mishaps import MISHAPS
-from routine import routine
-from steps import STEPS, crowd
+from Tests.Support.Harness.program import exit_on_signal
+
+from . import kubeadm
+from .life import LIFE
+from .machines import HERE, Lab
+from .mishaps import MISHAPS
+from .routine import routine
+from .steps import STEPS, crowd
 
 FURTHER = [crowd, *MISHAPS, *LIFE, routine]
 

@@ -2,7 +2,7 @@
 
 import json
 
-from Harness.wire import encode
+from Tests.Support.Harness.wire import encode
 
 
 def field(number: int, *parts: bytes | str) -> bytes:

@@ -6,7 +6,7 @@ import shutil
 import struct
 from pathlib import Path
 
-from Harness.commands import run
+from Tests.Support.Harness.commands import run
 
 EXT4_IOC_SHUTDOWN = 0x8004587D
 WITHOUT_FLUSH = 2

@@ -5,7 +5,7 @@ import base64
 import json
 import os
 
-from machines import Lab, Machine, images, wait
+from .machines import Lab, Machine, images, wait
 
 API = "kubeadm.k8s.io/v1beta4"
 TOKEN = "abcdef.0123456789abcdef"

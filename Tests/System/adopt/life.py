@@ -4,11 +4,11 @@ import json
 import os
 import shutil
 
-import kubeadm
-from machines import Lab, Machine, wait
-from mishaps import RUN
-from observe import etcdctl, require_plane, require_writes, traffic
-from steps import adopt, everywhere, refuses
+from . import kubeadm
+from .machines import Lab, Machine, wait
+from .mishaps import RUN
+from .observe import etcdctl, require_plane, require_writes, traffic
+from .steps import adopt, everywhere, refuses
 
 RESET = "kubeadm reset --force --ignore-preflight-errors all"
 

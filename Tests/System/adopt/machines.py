@@ -13,10 +13,11 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from disk import Disk
-from Harness.commands import Commands, attempt
-from Harness.machines import as_root
-from Harness.waiting import Patience
+from Tests.Support.Harness.commands import Commands, attempt
+from Tests.Support.Harness.machines import as_root
+from Tests.Support.Harness.waiting import Patience
+
+from .disk import Disk
 
 HERE = Path(__file__).resolve().parent
 PROGRAMS = [

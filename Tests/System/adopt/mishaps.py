@@ -7,11 +7,12 @@ import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import kubeadm
-from Harness.machines import together
-from machines import Lab, Machine, wait
-from observe import etcdctl, require_plane, require_writes, traffic
-from steps import adopt, everywhere, refuses
+from Tests.Support.Harness.machines import together
+
+from . import kubeadm
+from .machines import Lab, Machine, wait
+from .observe import etcdctl, require_plane, require_writes, traffic
+from .steps import adopt, everywhere, refuses
 
 RUN = "run --rehearsal-seconds 1"
 FAULT = "/etc/lab/tern-master.service.d/fault.conf"

@@ -4,13 +4,14 @@ import base64
 import json
 import re
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-import shop
-from machines import HERE, Lab, Machine
+from Tests.Support.Harness import module_command
+
+from . import shop
+from .machines import Lab, Machine
 
 # Kubernetes' controller of EndpointSlices tries again after a second if its cache was behind.
 REST_SECONDS = 3
@@ -72,8 +73,7 @@ def traffic(lab: Lab) -> Iterator[dict]:
             "netns",
             "exec",
             lab.switch,
-            sys.executable,
-            HERE / "traffic.py",
+            *module_command("Tests.System.adopt.traffic"),
             lab.folder / "user.pem",
             first.folder / "etc/kubernetes/pki/ca.crt",
             *(each.address for each in lab.machines),

@@ -6,9 +6,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from Harness.machines import together
-from machines import Lab, Machine, run, wait
-from standing.workload import Workload
+from Tests.Support.Harness.machines import together
+from Tests.Support.standing.workload import Workload
+
+from .machines import Lab, Machine, run, wait
 
 # Every kube-apiserver has this address in its certificate, so the balancer listens on it.
 BALANCER: str = "10.96.0.1"

@@ -17,4 +17,5 @@ if [ -z "${REFERENCE:-}" ] && [ "$(cat "$tools/installed" 2>/dev/null)" != "$wan
     || fail "$wanted cannot be fetched from conda-forge"
   echo "$wanted" >"$tools/installed"
 fi
-PATH=$PATH:/usr/sbin:/sbin exec python3 -B "$root/Tests/System/adopt" --reference "${REFERENCE:-$tools/bin}" "$@"
+export PATH="$PATH:/usr/sbin:/sbin" PYTHONPATH="$root"
+exec python3 -B -m Tests.System.adopt --reference "${REFERENCE:-$tools/bin}" "$@"

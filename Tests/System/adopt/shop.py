@@ -3,8 +3,8 @@
 import base64
 import json
 
-from kubeadm import get
-from machines import HERE, Lab, Machine, wait
+from .kubeadm import get
+from .machines import HERE, Lab, Machine, wait
 
 KUBECTL = "kubectl -n shop --request-timeout 60s"
 FROM_POD = """import ssl, urllib.request as web

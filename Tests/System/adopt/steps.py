@@ -10,12 +10,11 @@ import threading
 import time
 from functools import partial
 
-import aged
-import kubeadm
-import shop
-from Harness.machines import together
-from machines import Lab, Machine, wait
-from observe import etcdctl, require_plane, undisturbed
+from Tests.Support.Harness.machines import together
+
+from . import aged, kubeadm, shop
+from .machines import Lab, Machine, wait
+from .observe import etcdctl, require_plane, undisturbed
 
 # A command waits for the other machines, and they may have been killed first.
 KILL_SECONDS_MAX = 100

@@ -12,8 +12,8 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 
-from Harness.api import PORT, Connection
-from Harness.waiting import UNANSWERED
+from Tests.Support.Harness.api import PORT, Connection
+from Tests.Support.Harness.waiting import UNANSWERED
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 user, authority, *addresses = sys.argv[1:]

@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir
 from pathlib import Path
 
-from Harness import upstream
-from Harness.api import PORT, Connection
-from Harness.commands import Commands
-from Harness.masters import Masters
-from Harness.processes import Processes
-from Harness.waiting import UNANSWERED, Patience
+from Tests.Support.Harness import upstream
+from Tests.Support.Harness.api import PORT, Connection
+from Tests.Support.Harness.commands import Commands
+from Tests.Support.Harness.masters import Masters
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
 
 AMD64, ARM64 = (Path(program).absolute() for program in sys.argv[1:])
 NAMES = {AMD64: "amd64", ARM64: "arm64"}

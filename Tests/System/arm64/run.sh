@@ -36,7 +36,7 @@ for part in "$@"; do
         ${FILTER:+--filter "$FILTER"} ;;
     masters)
       unshare --net sh -c 'ip link set lo up && exec "$@"' sh \
-        python3 -B Tests/System/arm64/masters.py "$(realpath "${PROGRAM:-.build/release/tern}")" "$program" ;;
+        python3 -B -m Tests.System.arm64.masters "$(realpath "${PROGRAM:-.build/release/tern}")" "$program" ;;
     machine)
       build tern-store-sim
       sh Tests/System/arm64/machine.sh "$(PROGRAM=$built/tern LEVEL=0 OUTPUT=.build/arm64/package sh packaging/deb.sh)" ;;

@@ -13,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import Cluster, wait_for
-from faults import ROWS, Fault, Row
-from Harness import Failure
-from Harness.program import exit_on_signal, exit_with
-from signals import SIGNALS, Prometheus, names
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+
+from .cluster import Cluster, wait_for
+from .faults import ROWS, Fault, Row
+from .signals import SIGNALS, Prometheus, names
 
 RECOVERY_SECONDS = 30
 COLUMNS = [*SIGNALS, "alert", "ok again"]
@@ -118,7 +119,7 @@ def line(name: str, cells: dict[str, str]) -> str:
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="Tests/System/health", description=__doc__, epilog="Rows: " + " ".join(ROWS))
+    parser = argparse.ArgumentParser(prog="health", description=__doc__, epilog="Rows: " + " ".join(ROWS))
     parser.add_argument("rows", nargs="*", metavar="ROW", help="the faults to cause; all by default")
     parser.add_argument("--program", type=Path, default=Path(".build/debug/tern"), help="the tern to test")
     parser.add_argument("--patience", type=float, default=1, help="multiply each limit, for a busy machine")

@@ -4,10 +4,10 @@ import json
 from contextlib import closing
 from pathlib import Path
 
-from Harness.api import Connection
-from Harness.devcluster import DevCluster, address, new_folder
-from Harness.network import entered
-from Harness.waiting import UNANSWERED, Patience
+from Tests.Support.Harness.api import Connection
+from Tests.Support.Harness.devcluster import DevCluster, address, new_folder
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
 
 MASTERS = ("m1", "m2", "m3")
 WORKERS = ("w1", "w2")

@@ -9,11 +9,12 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import MASTERS, Cluster, wait_for
-from Harness import Failure
-from Harness.devcluster import address
-from Harness.faults import dropped, killed
-from Harness.program import exit_on_signal
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.devcluster import address
+from Tests.Support.Harness.faults import dropped, killed
+from Tests.Support.Harness.program import exit_on_signal
+
+from .cluster import MASTERS, Cluster, wait_for
 
 FLAGS = (
     "--headless",

@@ -7,10 +7,11 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, TRAP, Cluster, pod, wait_for
-from Harness import Failure
-from Harness.devcluster import address
-from Harness.faults import dropped, frozen_disk, killed
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.devcluster import address
+from Tests.Support.Harness.faults import dropped, frozen_disk, killed
+
+from .cluster import MASTERS, TRAP, Cluster, pod, wait_for
 
 
 @dataclass

@@ -8,10 +8,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import MASTERS, WORKERS, Cluster, wait_for
-from Harness import Failure
-from Harness.devcluster import address
-from Harness.processes import Processes
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.devcluster import address
+from Tests.Support.Harness.processes import Processes
+
+from .cluster import MASTERS, WORKERS, Cluster, wait_for
 
 MONITORING = Path(__file__).resolve().parents[3] / "packaging/monitoring"
 LEVELS = ("ok", "at risk", "failing")

@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from Harness import Failure
-from Harness.commands import attempt, run
-from Harness.machines import as_root, together
-from Harness.network import entered
-from Harness.program import exit_on_signal, ignore_signals
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import attempt, run
+from Tests.Support.Harness.machines import as_root, together
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.program import exit_on_signal, ignore_signals
 
 COMMAND_SECONDS_MAX: int = 900
 

@@ -10,13 +10,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TextIO
 
-from Harness import Failure
-from Harness.commands import run
-from Harness.machines import as_root, together
-from Harness.waiting import Patience
-from machines import COMMAND_SECONDS_MAX, SHARED, TAG, WORK, Machine, add_package, mount
-from standing.law import clock
-from standing.workload import Workload
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.machines import as_root, together
+from Tests.Support.Harness.waiting import Patience
+from Tests.Support.standing.law import clock
+from Tests.Support.standing.workload import Workload
+
+from .machines import COMMAND_SECONDS_MAX, SHARED, TAG, WORK, Machine, add_package, mount
 
 SHARED_ADDRESS: str = "10.99.0.100"
 BALANCERS: str = "--cloud-provider static --load-balancer-addresses 10.99.0.210-10.99.0.220"

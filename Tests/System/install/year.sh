@@ -22,11 +22,12 @@ if [ "$script" = year ] && [ ! -e "$prepared/usr/bin/wireguard-go" ]; then
     rm -rf /var/cache/apt /var/lib/apt/lists' >"$work/prepare.log" 2>&1 || fail "no WireGuard: see $work/prepare.log"
 fi
 exec 9>&-
+export PYTHONPATH="$PWD"
 # shellcheck disable=SC2086 # PHASES is a list of words
-case $script in rented|manual) exec python3 -B "Tests/System/install/$script" --package "$package" ${PHASES:+--phases $PHASES} ;; esac
+case $script in rented|manual) exec python3 -B -m "Tests.System.install.$script" --package "$package" ${PHASES:+--phases $PHASES} ;; esac
 # shellcheck disable=SC2086 # PHASES is a list of words
 [ "$script" != routine ] \
-  || exec python3 -B Tests/System/install/routine --package "$package" ${RUNS:+--runs "$RUNS"} ${PHASES:+--phases $PHASES}
+  || exec python3 -B -m Tests.System.install.routine --package "$package" ${RUNS:+--runs "$RUNS"} ${PHASES:+--phases $PHASES}
 # image.sh has another variable START.
-exec env -u START python3 -B Tests/System/install/year --package "$package" ${NEWER:+--newer "$NEWER"} ${SEED:+--seed "$SEED"} \
+exec env -u START python3 -B -m Tests.System.install.year --package "$package" ${NEWER:+--newer "$NEWER"} ${SEED:+--seed "$SEED"} \
   ${STEPS:+--steps "$STEPS"} ${REPLAY:+--replay "$REPLAY"} ${SHRINK:+--shrink "$SHRINK"} ${START:+--start "$START"}

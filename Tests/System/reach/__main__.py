@@ -4,10 +4,10 @@ import argparse
 from collections.abc import Callable
 from pathlib import Path
 
-import endpoint
-import firewall
-from Harness.devcluster import DevCluster, new_folder
-from Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+
+from . import endpoint, firewall
 
 COMMAND_SECONDS_MAX: int = 300
 PARTS: dict[str, Callable[[DevCluster], None]] = {

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from Harness import Failure, balancers
-from Harness.devcluster import DevCluster, address
-from Harness.faults import dropped, killed, signal_host
-from Harness.network import entered
-from Harness.processes import Processes
-from Harness.waiting import UNANSWERED, Patience
+from Tests.Support.Harness import Failure, balancers
+from Tests.Support.Harness.devcluster import DevCluster, address
+from Tests.Support.Harness.faults import dropped, killed, signal_host
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
 
 MASTERS: list[str] = ["m1", "m2", "m3"]
 ENDPOINT: str = "10.89.0.1:6443"

@@ -5,10 +5,10 @@ import re
 import socket
 from collections.abc import Iterable
 
-from Harness import Failure, manual
-from Harness.devcluster import DevCluster, address
-from Harness.network import entered
-from Harness.waiting import Patience
+from Tests.Support.Harness import Failure, manual
+from Tests.Support.Harness.devcluster import DevCluster, address
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import Patience
 
 HOSTS: list[str] = ["m1", "m2", "m3", "w1", "w2"]
 OUTSIDE: str = "sw"

@@ -5,13 +5,14 @@ import doctest
 import os
 from pathlib import Path
 
-import page
-from Harness.devcluster import DevCluster, new_folder
-from Harness.manual import DOCS
-from Harness.program import exit_on_signal, exit_with
-from Harness.waiting import Patience
-from page import Failure, Step
-from supplies import SUPPLIES
+from Tests.Support.Harness.devcluster import DevCluster, new_folder
+from Tests.Support.Harness.manual import DOCS
+from Tests.Support.Harness.program import exit_on_signal, exit_with
+from Tests.Support.Harness.waiting import Patience
+
+from . import page
+from .page import Failure, Step
+from .supplies import SUPPLIES
 
 TUTORIAL: str = "start/tutorial.md"
 SHOWN_FOLDER: str = "/path/to/tern"

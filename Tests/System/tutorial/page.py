@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass
 
-import Harness
+from Tests.Support import Harness
 
 OMISSION: str = "..."
 BLOCK: re.Pattern[str] = re.compile(r"^```(.*)\n((?:.*\n)*?)```$", re.MULTILINE)
@@ -53,10 +53,10 @@ class Step:
         ['...', 'm3 is back after 8.5 s']
         >>> Step("", ["...", "3 apples"], (0, 0)).excerpt("4 apples")
         Traceback (most recent call last):
-        page.Failure: the output lacks: 3 apples
+        Tests.System.tutorial.page.Failure: the output lacks: 3 apples
         >>> Step("", ["ok"], (0, 0)).excerpt("ok\nwarning")
         Traceback (most recent call last):
-        page.Failure: the page lacks: warning
+        Tests.System.tutorial.page.Failure: the page lacks: warning
         """
         lines = [line.rstrip() for line in output.splitlines()]
         unmatched = dict(enumerate(map(essence, lines)))
@@ -80,7 +80,7 @@ def steps(text: str) -> list[Step]:
     [('a', []), ('b <<EOF\nc\nEOF', ['d'])]
     >>> steps("```sh\na\n```")
     Traceback (most recent call last):
-    page.Failure: not a console block that begins with a prompt: a
+    Tests.System.tutorial.page.Failure: not a console block that begins with a prompt: a
     """
     found: list[Step] = []
     for block in BLOCK.finditer(text):

@@ -11,8 +11,8 @@ import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
-from Harness import Failure
-from Harness.devcluster import DevCluster
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.devcluster import DevCluster
 
 GATEWAY_API: str = "https://github.com/kubernetes-sigs/gateway-api/releases/download/v1.5.1/standard-install.yaml"
 

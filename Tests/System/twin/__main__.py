@@ -14,24 +14,20 @@ from contextlib import ExitStack, chdir
 from pathlib import Path
 from subprocess import TimeoutExpired
 
-import accepted
-import definitions
-import kinds
-import manifests
-import references
-from answers import Answers
-from charts import Charts
-from compare import Aspect
-from drivers import Drivers
-from exchanges import Exchanges
-from judged import Judged
-from masters import Tern
-from node import Nodes
-from search import Limits, Search, Tally
-from servers import ControlPlane, Kubernetes
-from settled import Settled
-from stock import Cluster
-from walks import Source
+from . import accepted, definitions, kinds, manifests, references
+from .answers import Answers
+from .charts import Charts
+from .compare import Aspect
+from .drivers import Drivers
+from .exchanges import Exchanges
+from .judged import Judged
+from .masters import Tern
+from .node import Nodes
+from .search import Limits, Search, Tally
+from .servers import ControlPlane, Kubernetes
+from .settled import Settled
+from .stock import Cluster
+from .walks import Source
 
 NODE_MODES = {"node": Nodes, "drivers": Drivers}
 

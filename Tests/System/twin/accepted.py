@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from circumstances import Circumstance
-from compare import ABSENT, Aspect, Difference
-from tree import JSON, text
+from .circumstances import Circumstance
+from .compare import ABSENT, Aspect, Difference
+from .tree import JSON, text
 
 FOLDER = Path(__file__).with_name("differences")
 # The entries that hold only against a reference of an earlier version.

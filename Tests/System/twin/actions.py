@@ -2,8 +2,8 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
-from manners import PLAIN, Manner
-from tree import JSON
+from .manners import PLAIN, Manner
+from .tree import JSON
 
 NAMESPACE = "twin"
 NAME = "twin-a"

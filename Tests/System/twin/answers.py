@@ -10,17 +10,17 @@ from datetime import UTC, datetime
 from functools import cache
 from random import Random
 
-from actions import NAMESPACE, Action, Verb, Walk
-from circumstances import circumstances
-from client import Answer
-from compare import Outcome, content, differences
-from kinds import NAMES
-from normalise import Normaliser
-from perform import perform, read, remove
-from search import Step
-from servers import USER, ControlPlane
-from tree import JSON, get
-from walks import Source, plan, with_manners
+from .actions import NAMESPACE, Action, Verb, Walk
+from .circumstances import circumstances
+from .client import Answer
+from .compare import Outcome, content, differences
+from .kinds import NAMES
+from .normalise import Normaliser
+from .perform import perform, read, remove
+from .search import Step
+from .servers import USER, ControlPlane
+from .tree import JSON, get
+from .walks import Source, plan, with_manners
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"

@@ -1,8 +1,8 @@
 """A small valid object of each kind, into which schema.py puts further fields. Other kinds need no field."""
 from base64 import b64encode
 
-from actions import NAMESPACE
-from tree import JSON
+from .actions import NAMESPACE
+from .tree import JSON
 
 REQUEST = """\
 -----BEGIN CERTIFICATE REQUEST-----

@@ -2,7 +2,7 @@
 import json
 import re
 
-from tree import JSON, children, text
+from .tree import JSON, children, text
 
 # A string that YAML takes for a string without quotes.
 WORD = re.compile(r"(?!(?i:y|n|yes|no|on|off|true|false|null)$)[A-Za-z][\w./-]*", re.ASCII)

@@ -9,13 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from pathlib import Path
 
-from accepted import Accepted
-from client import Answer
-from compare import Outcome, differences
-from normalise import Normaliser
-from search import Finding, Limits, Tally, report
-from servers import ControlPlane
-from tree import JSON, without
+from .accepted import Accepted
+from .client import Answer
+from .compare import Outcome, differences
+from .normalise import Normaliser
+from .search import Finding, Limits, Tally, report
+from .servers import ControlPlane
+from .tree import JSON, without
 
 COMMAND_SECONDS_MAX = 300
 # Whether Helm applies on the server, at the installation and after it.

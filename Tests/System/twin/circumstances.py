@@ -5,9 +5,9 @@ They are read from the action and the reference alone, so that no fault of Tern 
 import re
 from enum import StrEnum
 
-from actions import Action, Verb
-from compare import Outcome
-from tree import JSON, get, paths, text, without
+from .actions import Action, Verb
+from .compare import Outcome
+from .tree import JSON, get, paths, text, without
 
 APPLIES = (Verb.APPLY, Verb.KUBECTL_APPLY)
 NULL_BLOCK = re.compile(r'(\w\S*): Invalid value: "null": \S* in body must be of type (?:object|array): "null"')

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import transports
-from Harness.api import PORT, Credentials, kubeconfig
-from manners import PLAIN, Manner, Transport
-from transports import REQUEST_SECONDS_MAX, Reply
-from tree import JSON, text
+from Tests.Support.Harness.api import PORT, Credentials, kubeconfig
+
+from . import transports
+from .manners import PLAIN, Manner, Transport
+from .transports import REQUEST_SECONDS_MAX, Reply
+from .tree import JSON, text
 
 # The programs of Kubernetes collect their garbage less often, which saves CPU time.
 GO_SETTINGS = {"GOGC": "400"}

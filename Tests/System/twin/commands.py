@@ -1,11 +1,11 @@
 """Writes a walk as shell commands that a person can run on any cluster, in any namespace."""
 from shlex import quote
 
-from actions import Action, Subject, Verb, Walk
-from definitions import reduced
-from manners import PLAIN
-from perform import flags, url
-from tree import JSON, text
+from .actions import Action, Subject, Verb, Walk
+from .definitions import reduced
+from .manners import PLAIN
+from .perform import flags, url
+from .tree import JSON, text
 
 PATCH_TYPES = {Verb.MERGE: "merge", Verb.STRATEGIC: "strategic", Verb.JSON_PATCH: "json"}
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from client import Answer
-from tree import JSON, get, paths, text, without
+from .client import Answer
+from .tree import JSON, get, paths, text, without
 
 ABSENT = "<absent>"
 TEMPLATE = re.compile(r"(spec\.jobTemplate\.)?(spec\.)?template\.(?=spec|metadata)")

@@ -2,10 +2,10 @@
 from functools import partial
 from random import Random
 
-from actions import Subject
-from manifests import conditions, metadata, scale, some
-from tree import JSON, get, replaced, text
-from walks import Example, Source
+from .actions import Subject
+from .manifests import conditions, metadata, scale, some
+from .tree import JSON, get, replaced, text
+from .walks import Example, Source
 
 # kube-apiserver delays each create by 2 s while a definition is younger than 5 s, so many seeds share one.
 SEEDS_PER_DEFINITION = 500

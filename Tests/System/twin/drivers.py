@@ -6,14 +6,13 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-import plots
-import stock
-from accepted import Accepted
-from compare import Aspect, Difference, inside, nodes
-from node import Side
-from plugged import COLLECTED, Look, Plugged
-from search import Finding, Limits, Tally, report
-from tree import JSON, get, text
+from . import plots, stock
+from .accepted import Accepted
+from .compare import Aspect, Difference, inside, nodes
+from .node import Side
+from .plugged import COLLECTED, Look, Plugged
+from .search import Finding, Limits, Tally, report
+from .tree import JSON, get, text
 
 LOOK_SECONDS = 2
 # How long views must stay as they are, if they are equal and if they differ.

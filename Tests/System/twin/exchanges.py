@@ -12,20 +12,17 @@ from datetime import UTC, datetime
 from functools import partial
 from random import Random
 
-import blocks
-import definitions
-import introduction
-import protobuf
-from accepted import Accepted
-from actions import NAMESPACE, Subject, Walk
-from answers import define, keep_controllers_out
-from compare import Aspect, Difference, inside, nodes
-from manners import AGENTS, EITHER, JSON_TYPE, YAML_TYPE, Manner, Transport
-from normalise import Normaliser
-from search import Finding, Limits, Tally, report
-from servers import ControlPlane
-from transports import Reply, document
-from tree import JSON
+from . import blocks, definitions, introduction, protobuf
+from .accepted import Accepted
+from .actions import NAMESPACE, Subject, Walk
+from .answers import define, keep_controllers_out
+from .compare import Aspect, Difference, inside, nodes
+from .manners import AGENTS, EITHER, JSON_TYPE, YAML_TYPE, Manner, Transport
+from .normalise import Normaliser
+from .search import Finding, Limits, Tally, report
+from .servers import ControlPlane
+from .transports import Reply, document
+from .tree import JSON
 
 HERE = f"{NAMESPACE}-reads"
 READS_AT_ONCE = 12

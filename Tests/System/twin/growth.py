@@ -11,13 +11,14 @@ import time
 from pathlib import Path
 from random import Random
 
-import kinds
-from bases import BASES
-from client import Client
-from Harness.api import Credentials
-from Harness.devcluster import DevCluster
-from Harness.processes import status
-from Harness.waiting import Patience
+from Tests.Support.Harness.api import Credentials
+from Tests.Support.Harness.devcluster import DevCluster
+from Tests.Support.Harness.processes import status
+from Tests.Support.Harness.waiting import Patience
+
+from . import kinds
+from .bases import BASES
+from .client import Client
 
 BYTES_MAX = 1_200_000
 MEMORY_MAX = 1 << 30

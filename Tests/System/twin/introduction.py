@@ -2,13 +2,14 @@
 import re
 import subprocess
 
-from client import Client
-from Harness.api import Credentials
-from Harness.commands import run
-from manners import Manner
-from servers import USER, ControlPlane
-from transports import REQUEST_SECONDS_MAX
-from tree import JSON
+from Tests.Support.Harness.api import Credentials
+from Tests.Support.Harness.commands import run
+
+from .client import Client
+from .manners import Manner
+from .servers import USER, ControlPlane
+from .transports import REQUEST_SECONDS_MAX
+from .tree import JSON
 
 AGGREGATED = Manner(accept="application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList")
 # The types of keys, as options of `openssl req`.

@@ -7,16 +7,16 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
-from accepted import Accepted
-from actions import NAMESPACE
-from answers import keep_controllers_out
-from client import Answer
-from compare import Outcome, differences
-from normalise import Normaliser
-from rules import CORE, HERE, MASTERS, NEW, RULES, TOKEN, Change, Request, Round, Rule, plan
-from search import Finding, Limits, Tally, report
-from servers import LAGGARD, ControlPlane
-from tree import get, text
+from .accepted import Accepted
+from .actions import NAMESPACE
+from .answers import keep_controllers_out
+from .client import Answer
+from .compare import Outcome, differences
+from .normalise import Normaliser
+from .rules import CORE, HERE, MASTERS, NEW, RULES, TOKEN, Change, Request, Round, Rule, plan
+from .search import Finding, Limits, Tally, report
+from .servers import LAGGARD, ControlPlane
+from .tree import get, text
 
 # Longer than a change and its probes take on an unoptimized build.
 LAG_SECONDS = 0.15

@@ -4,14 +4,14 @@ from dataclasses import replace
 from functools import cache, partial
 from random import Random
 
-import definitions
-from actions import NAME, NAMESPACE, Subject
-from bases import ALTERNATIVES, BASES
-from client import Client
-from manifests import scale
-from schema import Place, Schema
-from tree import JSON, get, merged, without
-from walks import Example, Generator, Source
+from . import definitions
+from .actions import NAME, NAMESPACE, Subject
+from .bases import ALTERNATIVES, BASES
+from .client import Client
+from .manifests import scale
+from .schema import Place, Schema
+from .tree import JSON, get, merged, without
+from .walks import Example, Generator, Source
 
 NAMES = {"APIService": "v1.example.com", "CustomResourceDefinition": "things.example.com", "IPAddress": "192.0.2.9"}
 # These limit the other objects of their namespace.

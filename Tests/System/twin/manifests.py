@@ -3,9 +3,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
 
-from actions import Subject
-from tree import JSON
-from walks import Example, Generator, Source
+from .actions import Subject
+from .tree import JSON
+from .walks import Example, Generator, Source
 
 TIME = "2020-01-01T00:00:00Z"
 

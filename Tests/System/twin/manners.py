@@ -4,9 +4,8 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from random import Random
 
-import blocks
-import protobuf
-from tree import JSON, text
+from . import blocks, protobuf
+from .tree import JSON, text
 
 JSON_TYPE, YAML_TYPE = "application/json", "application/yaml"
 # The Accept header of client-go.

@@ -3,12 +3,13 @@ import signal
 import threading
 from pathlib import Path
 
-from Harness.api import PORT, Credentials
-from Harness.commands import run
-from Harness.masters import PEER_PORT, STORE_PORT, Masters
-from Harness.waiting import Patience
-from relay import Relay
-from servers import CONTROLLER_OPTIONS, LAGGARD, START_SECONDS_MAX, USER, ControlPlane
+from Tests.Support.Harness.api import PORT, Credentials
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.masters import PEER_PORT, STORE_PORT, Masters
+from Tests.Support.Harness.waiting import Patience
+
+from .relay import Relay
+from .servers import CONTROLLER_OPTIONS, LAGGARD, START_SECONDS_MAX, USER, ControlPlane
 
 ADDRESSES = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
 # The lagging master listens here, and relays listen on its address.

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from shlex import quote
 
-from client import Client
-from tree import JSON, text
+from .client import Client
+from .tree import JSON, text
 
 HERE = "walk0"
 # Followed by KIND/NAME, this stands for the UID that such an object has when a move is carried out.

@@ -12,15 +12,13 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-import obstacles
-import pods
-import stock
-from accepted import Accepted
-from compare import Aspect, Difference, inside, nodes
-from normalise import CHOSEN, TIME
-from schema import Schema
-from search import Finding, Limits, Tally, report
-from tree import JSON, get, text
+from . import obstacles, pods, stock
+from .accepted import Accepted
+from .compare import Aspect, Difference, inside, nodes
+from .normalise import CHOSEN, TIME
+from .schema import Schema
+from .search import Finding, Limits, Tally, report
+from .tree import JSON, get, text
 
 PODS_AT_ONCE = 8
 # The time between two looks at a pod.

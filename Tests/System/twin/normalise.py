@@ -5,7 +5,7 @@ Nothing else belongs here. A difference that Tern has on purpose goes into the f
 import re
 from datetime import UTC, datetime, timedelta
 
-from tree import JSON, get, replaced
+from .tree import JSON, get, replaced
 
 # The values that generators use lie outside these patterns: UIDs of another form, times in the past, and the
 # addresses and node ports at the start of their ranges, which servers allocate last.

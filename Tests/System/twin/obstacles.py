@@ -3,7 +3,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from tree import JSON, get
+from .tree import JSON, get
 
 UNITS = {"": 1, "n": 1e-9, "m": 1e-3, "Mi": 2**20, "Gi": 2**30, "E": 1e18}
 HOOKED = [{"lifecycle": {"preStop": {"sleep": {"seconds": 3}}}}]

@@ -9,7 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
-import servers
+from . import servers
 
 VICTIMS, NODES = 20, 45
 # Longer than the pause between two nodes' evictions, and no multiple of the heartbeat.

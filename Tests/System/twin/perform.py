@@ -4,10 +4,10 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import urlencode
 
-from actions import Action, Subject, Verb
-from client import Answer, Client
-from manners import PLAIN
-from tree import JSON, get, merged
+from .actions import Action, Subject, Verb
+from .client import Answer, Client
+from .manners import PLAIN
+from .tree import JSON, get, merged
 
 PATCH_FORMS = {
     Verb.MERGE: "merge-patch+json", Verb.STRATEGIC: "strategic-merge-patch+json", Verb.JSON_PATCH: "json-patch+json"}

@@ -1,9 +1,10 @@
 """The client of the modes that compare nodes. They judge no master, so they outlast one that stalls."""
-from client import Answer, Client
-from Harness.waiting import UNANSWERED, Patience
-from manners import PLAIN, Manner
-from servers import START_SECONDS_MAX
-from tree import JSON, get, text
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
+
+from .client import Answer, Client
+from .manners import PLAIN, Manner
+from .servers import START_SECONDS_MAX
+from .tree import JSON, get, text
 
 # The answers of a master that is overloaded or has no leader.
 UNSERVED = (429, 503, 504)

@@ -1,7 +1,7 @@
 """Seeded scenes for the mode "drivers": how the plugins behave, which objects exist, and what happens to two pods."""
 from random import Random
 
-from tree import JSON
+from .tree import JSON
 
 # Scenes are played in rounds, because a restart of the node hits all that run.
 SCENES_AT_ONCE = 10

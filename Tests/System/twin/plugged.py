@@ -3,14 +3,15 @@ import json
 import re
 import subprocess
 from dataclasses import dataclass
-from pathlib import Path
 
-import plots
-from node import Side, facts, plain
-from tree import JSON, get, text
+from Tests.Support.Harness import module_command
+
+from . import plots
+from .node import Side, facts, plain
+from .tree import JSON, get, text
 
 # Debian's Python, which has grpcio.
-PLUGIN = ["/usr/bin/python3", "-B", str(Path(__file__).resolve().with_name("plugin.py"))]
+PLUGIN = module_command("Tests.System.twin.plugin", "/usr/bin/python3")
 # Files come and go while `find` runs. Its errors make one look differ, which does not count.
 HOLDINGS = """cd /var/lib/kubelet; exec 2>/dev/null; set +e
 find pods plugins/kubernetes.io/csi -path '*csi/*' -printf 'file %p\t%y %U:%G\n'

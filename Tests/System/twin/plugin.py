@@ -12,8 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
-from Harness.wire import decode, encode
-from tree import JSON, text
+
+from Tests.Support.Harness.wire import decode, encode
+
+from .tree import JSON, text
 
 FOLDER, ROOT = Path(sys.argv[1]), Path("/var/lib/kubelet")
 SCENE = json.loads((FOLDER / "scene").read_text())

@@ -1,8 +1,8 @@
 """Seeded pods for the mode "node". Each container prints what it sees, and notes its steps in a file of the node."""
 from random import Random
 
-from schema import Schema
-from tree import JSON
+from .schema import Schema
+from .tree import JSON
 
 JOURNALS = "/run/journals"
 LAST_LINE = "end of report"

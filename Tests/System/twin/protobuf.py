@@ -12,8 +12,9 @@ from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-from Harness import wire
-from tree import JSON, get, replaced, text
+from Tests.Support.Harness import wire
+
+from .tree import JSON, get, replaced, text
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"

@@ -3,7 +3,7 @@ import re
 from functools import cache
 from pathlib import Path
 
-from Harness.commands import attempt
+from Tests.Support.Harness.commands import attempt
 
 # The minor version of Kubernetes that Tern serves.
 SERVED_MINOR = 36

@@ -2,10 +2,10 @@
 from dataclasses import dataclass, replace
 from random import Random
 
-from answers import BINDINGS, DEFINITIONS, POLICIES
-from client import Answer
-from servers import LAGGARD
-from tree import JSON, text
+from .answers import BINDINGS, DEFINITIONS, POLICIES
+from .client import Answer
+from .servers import LAGGARD
+from .tree import JSON, text
 
 # A play replaces these: by the rule's own namespace, the latest token made there, and a name that is not yet used.
 HERE, TOKEN, NEW = "$HERE", "$TOKEN", "$NEW"

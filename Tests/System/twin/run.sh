@@ -24,4 +24,4 @@ unshare $isolate true || fail "it needs root or user namespaces, for a network n
 PATH=$PATH:/usr/sbin:/sbin:$reference/bin
 # shellcheck disable=SC2086
 exec unshare $isolate sh -c 'ip link set lo up && exec "$@"' sh \
-  python3 -B "$root/Tests/System/twin" --fetched "$reference/bin" "$@"
+  env PYTHONPATH="$root" python3 -B -m Tests.System.twin --fetched "$reference/bin" "$@"

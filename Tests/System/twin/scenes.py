@@ -3,9 +3,9 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from moves import HERE, UID_OF, VERSIONS, Deed, Move
-from stage import PROVISIONER
-from tree import JSON
+from .moves import HERE, UID_OF, VERSIONS, Deed, Move
+from .stage import PROVISIONER
+from .tree import JSON
 
 MOVE_COUNT = 9
 NODES = [f"{HERE}-a", f"{HERE}-b"]

@@ -1,8 +1,8 @@
 """Puts generated values into a valid object, at any place that an OpenAPI schema allows."""
 from random import Random
 
-import values
-from tree import JSON, get, merged, replaced
+from . import values
+from .tree import JSON, get, merged, replaced
 
 # A place in a schema: names of fields, and these two steps.
 ITEM, ENTRY = "[]", "{}"

@@ -5,12 +5,12 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
-from accepted import Accepted
-from actions import Walk
-from circumstances import Circumstance
-from commands import commands
-from compare import Aspect, Difference
-from shrink import shrink
+from .accepted import Accepted
+from .actions import Walk
+from .circumstances import Circumstance
+from .commands import commands
+from .compare import Aspect, Difference
+from .shrink import shrink
 
 VALUE_CHARACTERS_MAX = 600
 DIFFERENCES_SHOWN = 6

@@ -3,12 +3,13 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-import references
-from client import GO_SETTINGS, Client
-from Harness import upstream
-from Harness.api import Connection, Credentials
-from Harness.processes import Processes
-from Harness.waiting import UNANSWERED, Patience
+from Tests.Support.Harness import upstream
+from Tests.Support.Harness.api import Connection, Credentials
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.waiting import UNANSWERED, Patience
+
+from . import references
+from .client import GO_SETTINGS, Client
 
 USER = "twin"
 START_SECONDS_MAX = 180

@@ -9,16 +9,16 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-import sight
-from accepted import Accepted
-from answers import DEFINITIONS
-from compare import Aspect, Difference
-from moves import HERE, VERSIONS, Move, path
-from scenes import HOLD, NODES, PRIORITIES, RELEASE, SCENES
-from search import Finding, Limits, Tally, report
-from servers import ControlPlane
-from stage import Key, Stage, node
-from tree import JSON
+from . import sight
+from .accepted import Accepted
+from .answers import DEFINITIONS
+from .compare import Aspect, Difference
+from .moves import HERE, VERSIONS, Move, path
+from .scenes import HOLD, NODES, PRIORITIES, RELEASE, SCENES
+from .search import Finding, Limits, Tally, report
+from .servers import ControlPlane
+from .stage import Key, Stage, node
+from .tree import JSON
 
 WALKS_AT_ONCE = 12
 # The rounds of replays: most differences by chance end in the first.

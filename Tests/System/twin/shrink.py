@@ -2,8 +2,8 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from actions import Action, Verb, Walk
-from tree import Path, children, get, has, without
+from .actions import Action, Verb, Walk
+from .tree import Path, children, get, has, without
 
 Test = Callable[[Walk], bool]
 

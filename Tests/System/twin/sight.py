@@ -7,11 +7,11 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from compare import ABSENT, Aspect, Difference, inside, nodes
-from moves import HERE
-from normalise import CHOSEN, TIME
-from stage import Key
-from tree import JSON, get, text
+from .compare import ABSENT, Aspect, Difference, inside, nodes
+from .moves import HERE
+from .normalise import CHOSEN, TIME
+from .stage import Key
+from .tree import JSON, get, text
 
 # The twin's annotation on an object whose controller it has woken.
 WOKEN = "example.com/woken"

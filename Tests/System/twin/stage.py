@@ -10,9 +10,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from queue import SimpleQueue
 
-from client import Client
-from moves import VERSIONS, path
-from tree import JSON, get
+from .client import Client
+from .moves import VERSIONS, path
+from .tree import JSON, get
 
 PROVISIONER = "example.com/twin"
 CAPACITY = {"cpu": "4", "memory": "64Gi", "pods": "110"}

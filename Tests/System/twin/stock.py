@@ -5,13 +5,14 @@ They run on the host m3, which has no worker, under a second address. So they en
 from collections.abc import Callable
 from pathlib import Path
 
-from growth import connect
-from Harness.api import kubeconfig
-from Harness.devcluster import DevCluster
-from Harness.processes import Processes
-from Harness.waiting import Patience
-from persistent import PersistentClient
-from tree import get, text
+from Tests.Support.Harness.api import kubeconfig
+from Tests.Support.Harness.devcluster import DevCluster
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.Harness.waiting import Patience
+
+from .growth import connect
+from .persistent import PersistentClient
+from .tree import get, text
 
 NODE, HOST, ADDRESS = "stock", "m3", "10.89.0.30"
 START_SECONDS_MAX = 180

@@ -8,10 +8,11 @@ import unittest
 from contextlib import redirect_stdout
 from unittest import mock
 
-import transports
-from client import Answer, Client
-from Harness.waiting import Patience
-from persistent import PersistentClient
+from Tests.Support.Harness.waiting import Patience
+
+from . import transports
+from .client import Answer, Client
+from .persistent import PersistentClient
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

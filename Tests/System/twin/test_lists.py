@@ -3,12 +3,10 @@ import unittest
 from dataclasses import replace
 from random import Random
 
-import accepted
-import obstacles
-import pods
-from client import Answer
-from compare import Outcome, differences
-from tree import JSON
+from . import accepted, obstacles, pods
+from .client import Answer
+from .compare import Outcome, differences
+from .tree import JSON
 
 ENTRIES = accepted.read()
 

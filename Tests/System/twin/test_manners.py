@@ -3,12 +3,9 @@ import io
 import unittest
 from random import Random
 
-import blocks
-import manifests
-import protobuf
-import transports
-from manners import PLAIN, Encoding, Envelope, Manner, Transport
-from walks import plan, with_manners
+from . import blocks, manifests, protobuf, transports
+from .manners import PLAIN, Encoding, Envelope, Manner, Transport
+from .walks import plan, with_manners
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"b": "c"}}
 

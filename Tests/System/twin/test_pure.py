@@ -1,24 +1,22 @@
-"""Tests of the twin's pure parts: python3 -m unittest discover -s Tests/System/twin"""
+"""Tests of the twin's pure parts."""
 import unittest
 from datetime import UTC, datetime
 from random import Random
 
-import accepted
-import definitions
-import manifests
-import rules
-from actions import Action, Subject, Verb, Walk
-from circumstances import Circumstance, circumstances
-from client import Answer
-from commands import commands
-from compare import Outcome, differences
-from Harness import wire
-from normalise import Normaliser
-from plugged import folded
-from servers import LAGGARD
-from shrink import shrink
-from tree import JSON, get
-from walks import plan
+from Tests.Support.Harness import wire
+
+from . import accepted, definitions, manifests, rules
+from .actions import Action, Subject, Verb, Walk
+from .circumstances import Circumstance, circumstances
+from .client import Answer
+from .commands import commands
+from .compare import Outcome, differences
+from .normalise import Normaliser
+from .plugged import folded
+from .servers import LAGGARD
+from .shrink import shrink
+from .tree import JSON, get
+from .walks import plan
 
 SUBJECT = Subject("v1", "ConfigMap", "configmaps")
 NOW = datetime(2030, 5, 5, tzinfo=UTC)

@@ -12,8 +12,8 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import BinaryIO
 
-import protobuf
-from tree import JSON
+from . import protobuf
+from .tree import JSON
 
 REQUEST_SECONDS_MAX = 30
 READS = ("GET", "HEAD", "OPTIONS")

@@ -1,7 +1,7 @@
 """Scalar values for a field: plausible ones, guessed from its name, and odd ones. Nothing here names a real host."""
 import re
 
-from tree import JSON
+from .tree import JSON
 
 QUANTITY = "quantity"
 INT_OR_STRING = "int-or-string"

@@ -3,9 +3,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from random import Random
 
-import manners
-from actions import Action, Subject, Verb, Walk
-from tree import JSON, Path, get, paths, pointer, replaced, without
+from . import manners
+from .actions import Action, Subject, Verb, Walk
+from .tree import JSON, Path, get, paths, pointer, replaced, without
 
 ACTION_COUNT = 12
 # The share of walks that wait for the next second, and of those that run kubectl. Both take far longer than a request.

@@ -9,8 +9,8 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from Harness import Failure
-from Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
 
 from .cluster import hide_mounts
 from .judge import Judgement, Record, Recovery, Score, judge

@@ -13,13 +13,13 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
-from Harness import Failure
-from Harness.api import PORT, Credentials
-from Harness.commands import run
-from Harness.devcluster import DevCluster, address, new_folder
-from Harness.network import entered
-from Harness.waiting import Patience
-from standing.client import FAILED, Access, Client, Refused
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.api import PORT, Credentials
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.devcluster import DevCluster, address, new_folder
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import Patience
+from Tests.Support.standing.client import FAILED, Access, Client, Refused
 
 from .parts import MASTERS, OUTSIDE
 

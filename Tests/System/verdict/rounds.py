@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from Harness import Failure
-from Harness.waiting import Overdue, Patience
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.waiting import Overdue, Patience
 
 from .cluster import Cluster
 from .judge import DEADLINE_SECONDS, RECOVERY_SECONDS, Level, Record, Recovery, is_certain, latest

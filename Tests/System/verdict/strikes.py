@@ -17,12 +17,12 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from enum import IntEnum
 from pathlib import Path
 
-from Harness import Failure
-from Harness.devcluster import address
-from Harness.faults import frozen_disk
-from Harness.network import entered
-from Harness.waiting import Patience
-from standing import objects
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.devcluster import address
+from Tests.Support.Harness.faults import frozen_disk
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import Patience
+from Tests.Support.standing import objects
 
 from .cluster import INODES, SWITCH_ADDRESS, Cluster
 from .parts import NODES, OUTSIDE, PODS, Admit, Break, Delete, Drop, Part, Resource, Setup, Wipe

@@ -21,13 +21,13 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from Harness import Failure
-from Harness.api import PORT, Connection
-from Harness.devcluster import address
-from Harness.network import entered
-from standing import objects
-from standing.client import FAILED, Access, Client, Refused, explain, fetch
-from standing.outside import APPS, CORE, HEALTH_PORT
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.api import PORT, Connection
+from Tests.Support.Harness.devcluster import address
+from Tests.Support.Harness.network import entered
+from Tests.Support.standing import objects
+from Tests.Support.standing.client import FAILED, Access, Client, Refused, explain, fetch
+from Tests.Support.standing.outside import APPS, CORE, HEALTH_PORT
 
 from .cluster import OUTSIDE_ADDRESS, Cluster
 from .judge import Attempt, Finding, Level, Look, Start

@@ -10,17 +10,18 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import TextIO
 
-import machines
-import plan
-from Harness import Failure
-from Harness.commands import run
-from Harness.machines import together
-from Harness.network import entered
-from Harness.program import exit_with
-from Harness.waiting import Patience
-from machines import SHARED, TAG, WORK, Machine
-from pages import Holds, NotRun, Own, Step, Typed
-from work import Cluster
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.machines import together
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.program import exit_with
+from Tests.Support.Harness.waiting import Patience
+
+from .. import machines
+from ..machines import SHARED, TAG, WORK, Machine
+from ..work import Cluster
+from . import plan
+from .pages import Holds, NotRun, Own, Step, Typed
 
 PATIENCE: Patience = Patience(120, pause_seconds=1, tolerated=(Failure,))
 SWITCH: str = "10.99.0.254"

@@ -6,8 +6,8 @@ import textwrap
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from Harness import Failure
-from Harness.manual import BLOCK, DOCS
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.manual import BLOCK, DOCS
 
 PAGES: Path = DOCS / "operate"
 OMISSION: str = "..."

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from pages import Holds, NotRun, Own, Page, Step
+from .pages import Holds, NotRun, Own, Page, Step
 
 MASTERS: str = "m1 m2 m3"
 RECEIVER: str = "http://10.99.0.254:8000"

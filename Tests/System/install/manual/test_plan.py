@@ -1,8 +1,9 @@
 import unittest
 
-import plan
-from Harness import Failure
-from pages import Command, parse, unplanned
+from Tests.Support.Harness import Failure
+
+from . import plan
+from .pages import Command, parse, unplanned
 
 
 class PlanTests(unittest.TestCase):

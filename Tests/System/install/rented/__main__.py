@@ -10,15 +10,15 @@ from collections.abc import Callable
 from itertools import permutations
 from pathlib import Path
 
-import machines
-import work
-from capture import readable_pairs
-from Harness import Failure
-from Harness.commands import run
-from Harness.machines import together
-from Harness.program import exit_with, ignore_signals
-from machines import SHARED, TAG, Machine
-from servers import Servers, server
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.machines import together
+from Tests.Support.Harness.program import exit_with, ignore_signals
+
+from .. import machines, work
+from ..machines import SHARED, TAG, Machine
+from .capture import readable_pairs
+from .servers import Servers, server
 
 MASTER_FLAGS: str = "--encrypt-pod-traffic --shutdown-delay-duration 5s"
 

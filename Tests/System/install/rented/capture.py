@@ -7,12 +7,13 @@ import uuid
 from collections import Counter
 from itertools import permutations
 
-from Harness import Failure
-from Harness.commands import run
-from Harness.network import entered
-from machines import SHARED, TAG
-from servers import Servers
-from work import PATIENCE
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.commands import run
+from Tests.Support.Harness.network import entered
+
+from ..machines import SHARED, TAG
+from ..work import PATIENCE
+from .servers import Servers
 
 ALL_PROTOCOLS: int = 3  # ETH_P_ALL of packet(7)
 REQUESTS: int = 5

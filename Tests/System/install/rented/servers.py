@@ -8,13 +8,14 @@ import sys
 from pathlib import Path
 from typing import TextIO
 
-from Harness import Failure, manual
-from Harness.commands import Commands, run
-from Harness.machines import together
-from Harness.processes import Processes
-from machines import SHARED, TAG, WORK, Machine, delete, mount
-from standing.workload import Workload
-from work import PATIENCE, Cluster
+from Tests.Support.Harness import Failure, manual
+from Tests.Support.Harness.commands import Commands, run
+from Tests.Support.Harness.machines import together
+from Tests.Support.Harness.processes import Processes
+from Tests.Support.standing.workload import Workload
+
+from ..machines import SHARED, TAG, WORK, Machine, delete, mount
+from ..work import PATIENCE, Cluster
 
 ROUTER: str = "10.99.0.254"
 PACKAGE_PORT: int = 8000

@@ -4,9 +4,10 @@ import argparse
 import time
 from pathlib import Path
 
-import machines
-from Harness.program import exit_with, ignore_signals
-from work import PHASES, Cluster
+from Tests.Support.Harness.program import exit_with, ignore_signals
+
+from .. import machines
+from ..work import PHASES, Cluster
 
 
 def run_once(cluster: Cluster, phases: list[str]) -> bool:

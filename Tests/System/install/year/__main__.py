@@ -8,15 +8,16 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-import machines
-import plan
-from api import CORE, Unanswered
-from cluster import Broken, Cluster, Law
-from Harness import Failure as HarnessFailure
-from Harness.program import exit_on_signal
-from plan import Start, Step
-from standing.data import CORE as DATA
-from steps import found, take
+from Tests.Support.Harness import Failure as HarnessFailure
+from Tests.Support.Harness.program import exit_on_signal
+from Tests.Support.standing.data import CORE as DATA
+
+from .. import machines
+from . import plan
+from .api import CORE, Unanswered
+from .cluster import Broken, Cluster, Law
+from .plan import Start, Step
+from .steps import found, take
 
 STEPS_PER_SEED: int = 20
 

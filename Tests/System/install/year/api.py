@@ -11,11 +11,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from Harness import Failure
-from Harness.api import Connection, Credentials, field
-from Harness.network import entered
-from Harness.waiting import UNANSWERED
-from machines import TAG, Machine
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.api import Connection, Credentials, field
+from Tests.Support.Harness.network import entered
+from Tests.Support.Harness.waiting import UNANSWERED
+
+from ..machines import TAG, Machine
 
 Object = dict[str, Any]
 CORE: str = "/api/v1/namespaces/default"

@@ -10,17 +10,18 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TextIO, TypeVar
 
-from api import API, Unanswered, credentials
-from Harness import Failure
-from Harness.machines import together
-from Harness.waiting import Patience
-from load import Clients
-from machines import SHARED, TAG, Machine, Result, delete, mount
-from plan import MASTERS, WORKERS, Kind, Mishap, Start, Step
-from standing.client import Access
-from standing.data import DataWorkload
-from standing.history import Destruction, Restore
-from standing.invariant import Clause
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.machines import together
+from Tests.Support.Harness.waiting import Patience
+from Tests.Support.standing.client import Access
+from Tests.Support.standing.data import DataWorkload
+from Tests.Support.standing.history import Destruction, Restore
+from Tests.Support.standing.invariant import Clause
+
+from ..machines import SHARED, TAG, Machine, Result, delete, mount
+from .api import API, Unanswered, credentials
+from .load import Clients
+from .plan import MASTERS, WORKERS, Kind, Mishap, Start, Step
 
 Value = TypeVar("Value")
 SHARED_ADDRESS: str = "10.99.0.250"

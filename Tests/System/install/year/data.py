@@ -3,17 +3,18 @@
 import json
 import time
 
-from api import API, VERDICT, Object, Unanswered
-from cluster import Broken, Cluster, Law, eventually, slowness
-from Harness import Failure
-from Harness.machines import together
-from laws import require
-from machines import SHARED, SWITCH_ADDRESS
-from plan import WORKERS, Step
-from standing import image
-from standing.applications import NAMESPACE
-from standing.data import CORE
-from standing.history import Acceptance, Deletion, Destruction, Group, Restore
+from Tests.Support.Harness import Failure
+from Tests.Support.Harness.machines import together
+from Tests.Support.standing import image
+from Tests.Support.standing.applications import NAMESPACE
+from Tests.Support.standing.data import CORE
+from Tests.Support.standing.history import Acceptance, Deletion, Destruction, Group, Restore
+
+from ..machines import SHARED, SWITCH_ADDRESS
+from .api import API, VERDICT, Object, Unanswered
+from .cluster import Broken, Cluster, Law, eventually, slowness
+from .laws import require
+from .plan import WORKERS, Step
 
 # An original that does not become ready keeps its replacement waiting for 3 minutes.
 SETTLE_SECONDS: int = 240

@@ -8,11 +8,11 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from api import API, CORE, VERDICT, Object, Unanswered, fetch, is_ready
-from cluster import Broken, Cluster, Law, eventually, slowness
-from load import ENTRIES, REPLICAS
-from machines import SHARED, Machine
-from plan import MASTERS, NAMES, WORKERS, Kind
+from ..machines import SHARED, Machine
+from .api import API, CORE, VERDICT, Object, Unanswered, fetch, is_ready
+from .cluster import Broken, Cluster, Law, eventually, slowness
+from .load import ENTRIES, REPLICAS
+from .plan import MASTERS, NAMES, WORKERS, Kind
 
 # For the cluster to heal by itself, and for each remedy. Fencing takes 35 s.
 PATIENCE_SECONDS: int = 50

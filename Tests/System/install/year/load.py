@@ -4,7 +4,7 @@ import json
 import threading
 from collections.abc import Callable
 
-from api import API, CORE, Object, Unanswered
+from .api import API, CORE, Object, Unanswered
 
 ENTRIES: str = f"{CORE}/configmaps"
 REPLICAS: int = 3

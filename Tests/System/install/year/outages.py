@@ -2,10 +2,11 @@
 
 import time
 
-from cluster import Cluster, eventually
-from machines import Machine, host
-from plan import NAMES, Mishap, Step
-from standing.outages import seconds
+from Tests.Support.standing.outages import seconds
+
+from ..machines import Machine, host
+from .cluster import Cluster, eventually
+from .plan import NAMES, Mishap, Step
 
 
 def start(cluster: Cluster, machines: list[Machine]) -> None:

@@ -8,14 +8,15 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-import data
-from cluster import Cluster, Law, eventually, slowness
-from Harness.machines import together
-from laws import build_of, is_named, refuses_external_addresses, require, turn_is_free, verdict_has
-from machines import LAYERS, SHARED, WORK, Machine, add_package, host
-from plan import MASTERS, NAMES, WORKERS, Mishap, Step
-from standing.applications import NAMESPACE
-from standing.history import UNAVAILABLE_MAX, Drain, Group
+from Tests.Support.Harness.machines import together
+from Tests.Support.standing.applications import NAMESPACE
+from Tests.Support.standing.history import UNAVAILABLE_MAX, Drain, Group
+
+from ..machines import LAYERS, SHARED, WORK, Machine, add_package, host
+from . import data
+from .cluster import Cluster, Law, eventually, slowness
+from .laws import build_of, is_named, refuses_external_addresses, require, turn_is_free, verdict_has
+from .plan import MASTERS, NAMES, WORKERS, Mishap, Step
 
 KEYS: tuple[str, ...] = ("cluster", "store", "service-accounts", "front-proxy")
 # A command may give way to a rival with one of these reasons.

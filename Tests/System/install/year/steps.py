@@ -6,17 +6,15 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 
-import data
-import load
-import outages
-import planned
-from api import API, CORE
-from cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
-from Harness.machines import together
-from laws import is_named, one_master_at_a_time, require, setting_holds, settle, turn_is_free
-from machines import SHARED, WORK, Machine, add_package, clear_packets, copy_disk, host, watch_switch
-from plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Start, Step
-from standing.history import Acceptance, Destruction, Drain, Group, Removal
+from Tests.Support.Harness.machines import together
+from Tests.Support.standing.history import Acceptance, Destruction, Drain, Group, Removal
+
+from ..machines import SHARED, WORK, Machine, add_package, clear_packets, copy_disk, host, watch_switch
+from . import data, load, outages, planned
+from .api import API, CORE
+from .cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
+from .laws import is_named, one_master_at_a_time, require, setting_holds, settle, turn_is_free
+from .plan import MASTERS, NAMES, WORKERS, Kind, Mishap, Start, Step
 
 STORE: str = "/var/lib/tern/store"
 
