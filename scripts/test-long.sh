@@ -24,13 +24,11 @@ for part in $parts; do
     matching) sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}" ;;
     seeds) sh scripts/test.sh all --lane pure --lane seeds ;;
     load) sh scripts/test.sh all --lane servers --repeat "${REPEAT:-30}" ;;
-    model)
-      sh scripts/packages.sh model
-      sh Tests/System/model/run.sh ;;
+    model) sh Tests/System/model/run.sh ;;
     twin)
-      make twin WHAT= SEED=1 STEPS=400
-      make twin WHAT=rules STEPS=1 ;;
-    health) make test-health RELEASE=1 WHAT= ;;
-    adopt) make test-adopt ;;
+      make test-system NAME=twin WHAT= SEED=1 STEPS=400
+      make test-system NAME=twin WHAT=rules STEPS=1 ;;
+    health) make test-system NAME=health RELEASE=1 WHAT= ;;
+    adopt) make test-system NAME=adopt WHAT= ;;
   esac
 done

@@ -1,4 +1,5 @@
-// Short runs of the twin, with fixed seeds: Tern beside the real control plane. `make twin` runs fresh ones.
+// Short runs of the twin, with fixed seeds: Tern beside the real control plane. `make test-system NAME=twin` runs fresh
+// ones.
 import TestSupport
 import Testing
 

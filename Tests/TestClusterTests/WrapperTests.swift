@@ -1,4 +1,5 @@
-// The built `tern test` with a real master. `make test-example` runs the example operator, which takes longer.
+// The built `tern test` with a real master. `make test-system NAME=example` runs the example operator, which takes
+// longer.
 import System
 import TestSupport
 import Testing

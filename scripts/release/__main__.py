@@ -96,7 +96,7 @@ def test(options: argparse.Namespace) -> int:
     commit = commands.sources_commit()
     seed = random.randrange(10**6, 10**9) if options.seed is None else options.seed
     record = resumed(RECORD, commit, options.seed) or Record(commit, seed)
-    runs = [*plan.target_runs(makefile, record.seed), plan.conformance_run(suite(options))]
+    runs = [*plan.target_runs(makefile, plan.system_tests(Path()), record.seed), plan.conformance_run(suite(options))]
     pending = record.pending(plan.chosen(runs, options.targets))
     if any(run.needs_cluster for run in pending) and Path(".tern").exists():
         raise Refusal("this clone has a development cluster, whose data the tests would remove: run make down first")

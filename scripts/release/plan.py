@@ -1,6 +1,6 @@
-"""The runs of `make test-release`, derived from the text of the Makefile. A new test target needs no entry here.
+"""The runs of `make test-release`, derived from the Makefile and Tests/System. A new test needs no entry here.
 
-A target whose line of help has `SEED=` gets the seed, and one whose help says "needs `make up`" gets a cluster.
+A test whose line of help has `SEED=` gets the seed, and one whose help says "needs `make up`" gets a cluster.
 """
 
 import re
@@ -10,22 +10,26 @@ from pathlib import Path
 
 from . import Refusal
 
-TARGET = re.compile(r"^(test|test-[\w-]+|sim|chaos[\w-]*|fuzz|soak|twin):(?!=)(.*)", re.MULTILINE)
+TARGET = re.compile(r"^(test|test-[\w-]+|sim|chaos[\w-]*|fuzz|soak):(?!=)(.*)", re.MULTILINE)
+SYSTEM_TEST_HELP = re.compile(r"^## (.*)", re.MULTILINE)
 CONFORMANCE = "conformance"
 
 # Targets whose variables choose between different tests. Every other target runs once, with its defaults.
 VARIANTS = {
     "sim": ["COUNT=50", "CLUSTER=1 COUNT=100"],
-    # Its parts `health` and `adopt` are targets of their own.
+    # Its parts `health` and `adopt` are system tests.
     "test-long": ["WHAT=seeds", "WHAT=load", "WHAT=model", "WHAT=twin"],
-    "test-tutorial": ["", "PAGE=operate/ingress.md"],
+    # `test-long` and `test-install` run these two.
+    "model": [],
+    "install": [],
+    "tutorial": ["", "PAGE=operate/ingress.md"],
     "test-install": [
         "", "WHAT=survival", "WHAT=fencing", "WHAT=fleet", "WHAT=reboot", "WHAT=routine", "WHAT=rented", "WHAT=manual",
         "WHAT=year SEED={seed}",
     ],
 }
 # Targets that cannot use the release program, with the build of the same commit that they make instead.
-OWN_BUILDS = {"test-readme": "own quick build", "chaos-check": "own quick build", "test-arm64": "own arm64 build"}
+OWN_BUILDS = {"readme": "own quick build", "chaos-check": "own quick build", "arm64": "own arm64 build"}
 # Variables that shorten a test or give it another program, apart from those that the Makefile expands. `make` would
 # pass the command line of `make test-release` on in the first three.
 CHOICES = {
@@ -38,8 +42,8 @@ CHOICES = {
 class Run:
     """One row of the table."""
 
-    target: str
-    name: str  # the target with its variables
+    target: str  # a target of make, or the name of a system test
+    name: str  # the arguments of make
     command: str  # a line of shell
     needs_cluster: bool = False
     obstacle: str | None = None  # why it is not run
@@ -58,16 +62,24 @@ def make(arguments: str) -> str:
     return f"make {arguments} RELEASE=1"
 
 
-def target_runs(makefile: str, seed: int) -> list[Run]:
+def system_tests(root: Path) -> dict[str, str]:
+    """The help of each system test, by its name."""
+    scripts = sorted(root.glob("Tests/System/*/run.sh"))
+    return {each.parent.name: " ".join(SYSTEM_TEST_HELP.findall(each.read_text(encoding="utf-8"))) for each in scripts}
+
+
+def target_runs(makefile: str, system: dict[str, str], seed: int) -> list[Run]:
     helps: dict[str, str] = {}
     for target, rest in TARGET.findall(makefile):
         helps[target] = helps.get(target, "") + rest
     helps.pop("test-release", None)
+    helps.pop("test-system", None)
     runs = []
-    for target, text in helps.items():
+    for target, text in (helps | system).items():
+        words = f"test-system NAME={target}" if target in system else target
         for variant in VARIANTS.get(target, [""]):
             seeded = f"SEED={seed}" if "SEED=" in text and "SEED=" not in variant else ""
-            name = " ".join(filter(None, [target, variant.format(seed=seed), seeded]))
+            name = " ".join(filter(None, [words, variant.format(seed=seed), seeded]))
             runs.append(Run(target, name, make(name), needs_cluster="needs `make up`" in text))
     return runs
 

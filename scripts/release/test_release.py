@@ -88,6 +88,16 @@ class FakeTargets(unittest.TestCase):
         self.assertRegex(output, r"\nconformance +not run +E2E=FILE names no e2e.test\n")
         self.assertRegex(output, r"\n[0-9a-f]{40}, SEED=7: 3 passed, 0 failed, 1 not run\n$")
 
+    def test_a_system_test_is_found_by_its_folder(self) -> None:
+        self.write("Makefile", MAKEFILE + "test-system:\n\t@echo $(NAME) $(SEED) >>.build/calls\n")
+        for name, text in [("plain", "## a test\n"), ("search", "## a test: SEED=n\n")]:
+            (self.folder / "Tests/System" / name).mkdir(parents=True)
+            self.write(f"Tests/System/{name}/run.sh", text)
+        self.release("--seed", "7")
+        self.assertEqual(self.calls(), [*EVERY_CALL, "plain", "search 7"])
+        self.release("search", "--seed", "8")
+        self.assertEqual(self.calls(), ["build 1", "search 8"])
+
     def test_variables_of_the_caller_reach_no_target(self) -> None:
         self.release("--seed", "7", FILTER="few", SEED="3", WHAT="a", MAKEFLAGS=" -- WHAT=b")
         self.assertEqual(self.calls(), EVERY_CALL)
@@ -196,18 +206,28 @@ class FakeTargets(unittest.TestCase):
 
 
 class RealMakefile(unittest.TestCase):
-    runs = plan.target_runs(REAL_MAKEFILE, 7)
+    runs = plan.target_runs(REAL_MAKEFILE, plan.system_tests(ROOT), 7)
 
     def test_every_target_is_run_or_known_to_be_no_test(self) -> None:
         others = "help up down build install deb tarball check pictures lint format flags bench test-release".split()
         targets = set(re.findall(r"^([a-z][\w-]*):", REAL_MAKEFILE, re.MULTILINE))
-        self.assertEqual({run.target for run in self.runs}, targets - set(others))
+        targets |= {each.name for each in ROOT.glob("Tests/System/*/") if each.name != "__pycache__"}
+        self.assertEqual({run.target for run in self.runs}, targets - {*others, "test-system", "model"})
         self.assertLessEqual({*plan.VARIANTS, *plan.OWN_BUILDS}, targets)
 
     def test_searches_get_the_seed_and_chaos_gets_a_cluster(self) -> None:
         seeded = {run.target for run in self.runs if "SEED=7" in run.command}
-        self.assertEqual(seeded, set("test-install test-adopt test-example test-verdict sim twin chaos fuzz".split()))
+        self.assertEqual(seeded, set("test-install adopt example verdict sim twin chaos fuzz".split()))
         self.assertEqual([run.target for run in self.runs if run.needs_cluster], ["chaos"])
+
+    def test_the_help_of_the_targets_and_of_the_system_tests_fits_on_a_screen(self) -> None:
+        environment = plan.environment(dict(os.environ), REAL_MAKEFILE)
+        for target, names in [("help", {"up", "test-system"}), ("test-system", set(plan.system_tests(ROOT)))]:
+            result = subprocess.run(["make", target], cwd=ROOT, env=environment, capture_output=True, text=True)
+            lines = result.stdout.splitlines()
+            self.assertLessEqual(names, {line.split()[0] for line in lines})
+            self.assertLessEqual(len(lines), 24)
+            self.assertEqual([line for line in lines if len(line) > 80], [])
 
     def test_only_the_listed_targets_name_the_quick_build(self) -> None:
         for run in self.runs:

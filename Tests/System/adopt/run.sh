@@ -1,6 +1,8 @@
 #!/bin/sh
-# `make test-adopt`: fetches Kubernetes' programs into .build/tools, once, and runs the test of `tern adopt` in network
-# namespaces that have no way out. REFERENCE names folders that have these programs already: A:B.
+## adopt a kubeadm cluster and give it back: SEED=n OPTIONS=--help
+# Build: release
+# `make test-system NAME=adopt`: fetches Kubernetes' programs into .build/tools, once, and runs the test of `tern adopt`
+# in network namespaces that have no way out. REFERENCE names folders that have these programs already: A:B.
 set -eu
 root=$(cd "$(dirname "$0")/../../.." && pwd)
 tools=$root/.build/tools/conda-adopt
@@ -18,4 +20,4 @@ if [ -z "${REFERENCE:-}" ] && [ "$(cat "$tools/installed" 2>/dev/null)" != "$wan
   echo "$wanted" >"$tools/installed"
 fi
 export PATH="$PATH:/usr/sbin:/sbin" PYTHONPATH="$root"
-exec python3 -B -m Tests.System.adopt --reference "${REFERENCE:-$tools/bin}" "$@"
+exec python3 -B -m Tests.System.adopt ${PROGRAM:+--program "$PROGRAM"} --reference "${REFERENCE:-$tools/bin}" "$@"

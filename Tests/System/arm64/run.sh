@@ -1,12 +1,14 @@
 #!/bin/sh
-# `make test-arm64`: tests the cross-compiled program on emulated processors. Arguments choose the parts:
+## cross-compile, and test under qemu: WHAT="tests masters machine"
+# Build: release
+# `make test-system NAME=arm64`: tests the cross-compiled program on emulated processors. Arguments choose the parts:
 #   tests     the tests of the store and the API
 #   masters   a cluster with masters of both architectures
 #   machine   the package on a whole machine, with a worker and pods
 set -eu
 cd "$(dirname "$0")/../../.."
 PATH=$PWD/.build/tools:$PATH:/usr/sbin:/sbin
-fail() { echo "make test-arm64: $*" >&2; exit 1; }
+fail() { echo "make test-system NAME=arm64: $*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || fail "root is needed for network namespaces and the machine's file system: run it with sudo"
 [ $# != 0 ] || set -- tests masters machine
 sh scripts/packages.sh arm64

@@ -1,5 +1,5 @@
-# An engine for `make test-compose`, to be sourced by run.sh: Debian's dockerd, Docker Compose, the images that the Dockerfile begins
-# with, and the folder in which `docker compose` runs.
+# An engine for `make test-system NAME=compose`, to be sourced by run.sh: Debian's dockerd, Docker Compose, the images
+# that the Dockerfile begins with, and the folder in which `docker compose` runs.
 export DOCKER_HOST="unix://$work/docker.sock" DOCKER_CONFIG="$work/client"
 
 # The machine's own Compose 2 or later, else conda-forge's.

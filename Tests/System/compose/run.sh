@@ -1,8 +1,9 @@
 #!/bin/sh
-# `make test-compose`: starts the cluster of docker-compose.yml, as docs/start/dev-cluster.md says, with an engine of Debian's docker.io.
-# That engine has a network namespace, a folder and cgroups of its own: the machine's Docker, firewall and images stay as they are,
-# and nothing reaches another machine. PROGRAM=FILE names a program to put into the image; if there is none, the image
-# compiles its own.
+## start the cluster of docker-compose.yml in an engine of its own
+# `make test-system NAME=compose`: starts the cluster of docker-compose.yml, as docs/start/dev-cluster.md says, with an
+# engine of Debian's docker.io. That engine has a network namespace, a folder and cgroups of its own: the machine's
+# Docker, firewall and images stay as they are, and nothing reaches another machine. PROGRAM=FILE names a program to put
+# into the image; if there is none, the image compiles its own.
 set -eu
 cd "$(dirname "$0")/../../.."
 clone=$PWD
@@ -11,7 +12,7 @@ work=$clone/.build/compose
 tag=compose-$(printf %s "$clone" | sha256sum | cut -c1-6) # two clones do not collide
 began=$(date +%s)
 step() { echo "[$(($(date +%s) - began))s] $*"; }
-fail() { echo "make test-compose: $*" >&2; exit 1; }
+fail() { echo "make test-system NAME=compose: $*" >&2; exit 1; }
 eventually() { # SECONDS COMMAND...
   end=$(($(date +%s) + $1)); shift
   until "$@" >"$work/last.out" 2>&1; do

@@ -1,7 +1,7 @@
 #!/bin/sh
-# `make test-encryption`, and a part of `make test-vm`: switches a development cluster to encryption and back, and
-# strikes it in between. Streams between pods must survive the switches, and a counter on each worker's wire must see no
-# clear text between them. FAMILIES are the cluster's. CLOCK=1 also sets the machine's clock.
+# `make test-system NAME=encryption`, and a part of `make test-system NAME=vm`: switches a development cluster to
+# encryption and back, and strikes it in between. Streams between pods must survive the switches, and a counter on each
+# worker's wire must see no clear text between them. FAMILIES are the cluster's. CLOCK=1 also sets the machine's clock.
 #   sh Tests/System/encryption/encryption.sh PROGRAM
 set -eu
 folder=$(mktemp -d)

@@ -1,9 +1,10 @@
 #!/bin/sh
-# `make test-example`: check.sh TERN [SEEDS [FIRST]]. With each of SEEDS seeds from FIRST on, one default run of
-# `tern test` must find at least eleven of the twelve bugs of the example operator, and one must pass the mended
-# operator, which runs as two replicas under its ServiceAccount.
+## tern test must find the bugs of the example: SEED=n COUNT=seeds
+# Build: daily
+# With each of COUNT seeds from SEED on, one default run of `tern test` must find at least eleven of the twelve bugs of
+# the example operator, and one must pass the mended operator, which runs as two replicas under its ServiceAccount.
 set -eu
-tern=$(realpath "$1")
+tern=$(realpath "$PROGRAM")
 cd "$(dirname "$0")/../../../examples/operator"
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
@@ -22,8 +23,8 @@ replayed-deletion persistentvolumeclaims default/left-data: it was deleted
 old-spec persistentvolumeclaims default/left-archive: it was deleted
 lost-lease after a rival took it came'
 
-first=${3:-1}
-for seed in $(seq "$first" $((first + ${2:-1} - 1))); do
+first=${SEED:-1}
+for seed in $(seq "$first" $((first + ${COUNT:-1} - 1))); do
   status=0
   "$tern" test --seed "$seed" --run ./widgets.py -- ./scenario.py >"$output" 2>&1 || status=$?
   missed=$(echo "$findings" | while read -r bug finding; do grep -q "$finding" "$output" || echo "$bug"; done)

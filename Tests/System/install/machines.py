@@ -22,7 +22,8 @@ COMMAND_SECONDS_MAX: int = 900
 
 def host(script: str, *arguments: object) -> str:
     """Runs a script that may use the functions and variables of machines.sh."""
-    return run("sh", "-ec", f". Tests/System/install/machines.sh; shared=$work/shared; {script}", "sh", *arguments).strip()
+    script = f". Tests/System/install/machines.sh; shared=$work/shared; {script}"
+    return run("sh", "-ec", script, "sh", *arguments).strip()
 
 
 WORK: Path = Path(host('echo "$work"'))

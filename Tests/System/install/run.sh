@@ -1,4 +1,5 @@
 #!/bin/sh
+## install the package on bare Debian machines: WHAT=scenario
 # `make test-install`: installs the package on three bare Debian machines and makes a cluster of them, with the commands of
 # docs/start/install.md. systemd-nspawn boots the machines; they reach each other only. PACKAGE=FILE names a package that is there.
 set -eu

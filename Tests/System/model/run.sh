@@ -1,11 +1,10 @@
 #!/bin/sh
+## search all states of the model of Raft: WHAT=cluster
 # Checks the models with spin: each cluster must keep all properties, and each planted mistake must break one.
 # `run.sh CLUSTER [MISTAKE]` runs one search and prints its counterexample.
 set -eu
 
-for program in spin gcc; do
-    command -v "$program" >/dev/null || { echo "the model needs $program: apt-get install $program" >&2; exit 2; }
-done
+sh "$(dirname "$0")/../../../scripts/packages.sh" model
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM

@@ -1,6 +1,8 @@
 #!/bin/sh
-# `make test-readme`: runs the README's commands as they stand, without pauses, in a bare Debian system. The system has
-# this machine's Swift, make, and what Debian's installer adds. It shares the machine's network, for apt and git.
+## run the README's commands in a bare Debian: WHAT=user BUILT=1
+# `make test-system NAME=readme`: runs the README's commands as they stand, without pauses, in a bare Debian system. The
+# system has this machine's Swift, make, and what Debian's installer adds. It shares the machine's network, for apt and
+# git.
 #   run.sh [root] [user]   who types the commands: root, or an ordinary user with sudo. The default is both, in turn.
 # Each gets a new system, but the second keeps the first one's `.build`. With BUILT=1 the first gets this clone's.
 # LEND="FILE FOLDER ..." shows these paths of the machine inside, such as a kubectl or git's mirror if it is offline.
@@ -8,7 +10,7 @@ set -eu
 cd "$(dirname "$0")/../../.."
 PATH=$PATH:/usr/sbin:/sbin
 work=$PWD/.build/readme
-fail() { echo "make test-readme: $*" >&2; exit 1; }
+fail() { echo "make test-system NAME=readme: $*" >&2; exit 1; }
 
 # What Swift's own programs load. The packages that building needs are left to `make up`.
 for_swift=libcurl4,libedit2,libncurses6,libsqlite3-0,libxml2

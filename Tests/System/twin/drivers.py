@@ -143,7 +143,7 @@ class Drivers(Tally):
         self.excused.update({reason for each in found if (reason := self._excuse(scene, each))})
         found = [each for each in found if not self._excuse(scene, each)]
         if new := [each for each in found if each.signature not in self.findings]:
-            replay = f"  # replay: make twin WHAT=drivers SEED={scene['seed']} STEPS=1"
+            replay = f"  # replay: make test-system NAME=twin WHAT=drivers SEED={scene['seed']} STEPS=1"
             print("\n".join([*report([text(scene), f"after {step}"], new), replay]), flush=True)
         for each in found:
             self.known.add((scene["seed"], each.signature))

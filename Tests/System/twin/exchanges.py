@@ -149,7 +149,7 @@ class Exchanges(Tally):
 
     def _record(self, seed: int, kind: str, command: str, found: list[Difference]) -> None:
         if new := [each for each in found if each.signature not in self.findings]:
-            replay = f"  # replay: make twin WHAT=protocol SEED={seed} STEPS=1"
+            replay = f"  # replay: make test-system NAME=twin WHAT=protocol SEED={seed} STEPS=1"
             print("\n".join([*report([command], new), replay]), flush=True)
         for each in found:
             self.findings.setdefault(each.signature, Finding(seed)).kinds[kind] += 1

@@ -143,7 +143,7 @@ class Judged(Tally):
             return
         name = f"{'after a return' if turn.is_absent else 'at once'}: {found[0].signature}"
         if name not in self.findings:
-            replay = f"  # replay: make twin SEED={seed} STEPS=1 OPTIONS='{self.options}'"
+            replay = f"  # replay: make test-system NAME=twin SEED={seed} STEPS=1 OPTIONS='{self.options}'"
             print("\n".join([*report(_story(turn, change, probe), found), replay]), flush=True)
         self.findings.setdefault(name, Finding(seed)).kinds[change.rule.name] += 1
 

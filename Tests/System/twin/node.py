@@ -175,7 +175,7 @@ class Nodes(Tally):
             self.unrepeated.update(each.signature for each in found if each not in again)
             found = [each for each in found if each in again]
             if new := [each for each in found if each.signature not in self.findings]:
-                replay = f"  # replay: make twin WHAT=node SEED={seed} STEPS=1"
+                replay = f"  # replay: make test-system NAME=twin WHAT=node SEED={seed} STEPS=1"
                 print("\n".join([*report([text(pod)], new), replay]), flush=True)
             for each in found:
                 self.findings.setdefault(each.signature, Finding(seed, Counter())).kinds["Pod"] += 1

@@ -156,7 +156,7 @@ class Search(Tally):
         lines = report(commands(walk), found)
         options = self.mode.replay_options(seed) + "".join(f" --ignore {aspect}" for aspect in sorted(self.ignored))
         options += " --keep-going" if self.limits.keeps_going else ""
-        return "\n".join([*lines, f"  # replay: make twin SEED={seed} STEPS=1 OPTIONS='{options}'"])
+        return "\n".join([*lines, f"  # replay: make test-system NAME=twin SEED={seed} STEPS=1 OPTIONS='{options}'"])
 
 
 def report(steps: list[str], found: list[Difference]) -> list[str]:

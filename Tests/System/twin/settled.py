@@ -189,7 +189,7 @@ class Settled(Tally):
         if finding.seed != seed:
             return
         moves, found = self._shrunk(kind, moves, found)
-        replay = f"  # replay: make twin SEED={seed} STEPS=1 OPTIONS='--mode states --kinds {kind}'"
+        replay = f"  # replay: make test-system NAME=twin SEED={seed} STEPS=1 OPTIONS='--mode states --kinds {kind}'"
         print("\n".join([*report([move.command for move in moves], found), replay]), flush=True)
 
     def _shrunk(self, kind: str, moves: list[Move], found: list[Difference]) -> tuple[list[Move], list[Difference]]:

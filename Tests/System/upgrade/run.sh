@@ -1,4 +1,5 @@
 #!/bin/sh
+## upgrade a running cluster of the previous release: OLD=program
 # `make test-upgrade`: compiles the previous release, then runs UpgradeTests with a cluster that begins with it. The
 # program is built once and kept in .build/released; OLD=FILE names one that is there already.
 set -eu
@@ -6,7 +7,7 @@ cd "$(dirname "$0")/../../.."
 release=41be169d65df8b02ce761bb608f74c60b58a998e
 work=$PWD/.build/released
 old=${OLD:-$work/tern-$release}
-fail() { echo "make test-upgrade: $*" >&2; exit 1; }
+fail() { echo "make test-system NAME=upgrade: $*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || fail "root is needed for network namespaces: run it with sudo"
 if [ ! -x "$old" ]; then

@@ -116,7 +116,8 @@ class Run:
 
     def report(self) -> str:
         misses = [f"{each}{each.evidence()}" for each in self.rounds if each.judgement.misses]
-        replay = f"Replay a fault: make test-verdict FAULTS=1 SEED=n PROGRAM={shlex.quote(str(self.options.program))}"
+        program = shlex.quote(str(self.options.program))
+        replay = f"Replay a fault: make test-system NAME=verdict FAULTS=1 SEED=n PROGRAM={program}"
         return "\n".join([*(["", "The misses:", HEADING, *misses, replay] if misses else []), "", str(self.score)])
 
 

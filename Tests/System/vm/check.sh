@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs inside the virtual machine of `make test-vm`; /opt/test holds the program and kubectl.
+# Runs inside the virtual machine of `make test-system NAME=vm`; /opt/test holds the program and kubectl.
 set -eu
 export PATH=/opt/work:/opt/test:$PATH HOME=/root
 step() { echo "--- $*"; }

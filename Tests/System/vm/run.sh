@@ -1,13 +1,15 @@
 #!/bin/sh
-# `make test-vm`: the development cluster, and a master with a worker of its own, in a virtual machine with systemd and cgroup v2.
-# Many machines that run containers have cgroup v2, containers and build machines often have not: this test brings its own kernel.
-# Everything stands below .build/vm; an image that was made once is used again. KVM is used when this user may open /dev/kvm.
+## try a kernel with cgroup v2 and systemd; needs make build
+# `make test-system NAME=vm`: the development cluster, and a master with a worker of its own, in a virtual machine with
+# systemd and cgroup v2. Many machines that run containers have cgroup v2, containers and build machines often have not:
+# this test brings its own kernel. Everything stands below .build/vm; an image that was made once is used again. KVM is
+# used when this user may open /dev/kvm.
 set -eu
 cd "$(dirname "$0")/../../.."
 PATH=$PATH:/usr/sbin:/sbin
 vm=.build/vm
 program=${TERN:-.build/release/tern}
-fail() { echo "make test-vm: $*" >&2; exit 1; }
+fail() { echo "make test-system NAME=vm: $*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || fail "root is needed to make the machine's file system: run it with sudo"
 [ -x "$program" ] || fail "$program is missing: run make build first"

@@ -137,7 +137,7 @@ def network() -> list[Step]:
         balancer("tern init --control-plane-endpoint", 2),
         Holds("grep lb.example.com kubeconfig && kubectl --kubeconfig kubeconfig get nodes"),
         Own("tern init --control-plane-endpoint '' --tls-san ''"),
-        NotRun(tuple(Page("ingress.md").commands), "`make test-tutorial PAGE=operate/ingress.md` runs the page"),
+        NotRun(tuple(Page("ingress.md").commands), "the system test `tutorial` runs the page"),
     ]
 
 
@@ -158,7 +158,7 @@ def failover() -> list[Step]:
         page("tern drill --yes --worker w2 --url", own=own_url),
         Holds("grep '<testcase' drill.xml"),
         READY,
-        page.not_run("tern drill --faults isolate", "`make test-tutorial PAGE=operate/ingress.md` has such a drill"),
+        page.not_run("tern drill --faults isolate", "the system test `tutorial` has such a drill on ingress.md"),
         page.not_run("tern drill --faults kill", "it is for a development cluster"),
         maintenance("tern turn take", 2, says="a new disk"),
         maintenance("tern turn release m2"),
