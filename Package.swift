@@ -174,7 +174,7 @@ let package = Package(
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Shared
-        module("Sources/Shared/Fencing", uses: "API System Logging"),
+        module("Sources/Shared/Fencing", uses: "API Polling System Logging"),
         module("Sources/Shared/Health", uses: "API Fencing LocalVolumes System Turns"),
         module("Sources/Shared/LocalVolumes", uses: "API"),
         module("Sources/Shared/Polling"),
@@ -195,7 +195,7 @@ let package = Package(
         module("Sources/Net/NetLoss"),
         module("Sources/Net/Protobuf"),
         module("Sources/Net/Tracing", uses: "NetHTTP NetPKI Protobuf Logging NIOCore"),
-        module("Sources/Net/NetBalancer", uses: "NetConnections Logging NIOCore NIOPosix"),
+        module("Sources/Net/NetBalancer", uses: "NetConnections Polling Logging NIOCore NIOPosix"),
         module("Sources/Net/NetConnections", uses: "NIOCore NIOPosix"),
         module("Sources/Net/NetPKI", uses: "CChain System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
         // KVStore
@@ -231,7 +231,7 @@ let package = Package(
         module("Sources/Master/Controllers", uses: "API Fencing LocalVolumes Polling System Logging"),
         module(
             "Sources/Master/Operations",
-            uses: "API Fencing Health KVCore Kinds LocalVolumes Objects System Turns Crypto"),
+            uses: "API Fencing Health KVCore Kinds LocalVolumes Objects Polling System Turns Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd NetPKI Objects Operations Turns"),
         module(
             "Sources/Master/Identity",
@@ -285,7 +285,7 @@ let package = Package(
         module("Sources/Worker/Pods", uses: "API CRI Polling System Crypto"),
         module(
             "Sources/Worker/NodeHost",
-            uses: "API CLinux CRI NetHTTP NetPKI Pods ProcessLog System Tracing Logging NIOCore"),
+            uses: "API CLinux CRI NetHTTP NetPKI Pods Polling ProcessLog System Tracing Logging NIOCore"),
         module(
             "Sources/Worker/PodStorage",
             uses: "API CLinux CRI LocalVolumes NetGRPC NetPKI NodeHost Pods Polling Protobuf System Logging NIOCore"),
@@ -296,7 +296,7 @@ let package = Package(
                 ProcessLog Protobuf System Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/ServiceRules", uses: "API CLinux KernelNetwork Logging"),
-        module("Sources/Worker/KernelNetwork", uses: "API CLinux NetLoss System Logging"),
+        module("Sources/Worker/KernelNetwork", uses: "API CLinux NetLoss Polling System Logging"),
         module("Sources/Worker/DNSServer", uses: "API NetConnections NetDNS Logging NIOCore NIOPosix"),
         module(
             "Sources/Worker/NodeSetup",
@@ -332,7 +332,7 @@ let package = Package(
             "Sources/Worker/Worker",
             uses: """
                 API APIClient CRI KernelNetwork Kubelet NetBalancer NetHTTP NetPKI NetworkAgents NodeHost NodeSetup
-                NodeTrials Pods ProcessLog ServiceRules Supervision System Tracing Logging NIOCore
+                NodeTrials Pods Polling ProcessLog ServiceRules Supervision System Tracing Logging NIOCore
                 """),
         // The program
         module("Sources/tern/Program", uses: "API CBuild CLinux Polling System Logging"),
@@ -363,8 +363,8 @@ let package = Package(
             uses: """
                 API APIServer Access Admin Admission CLinux CSpareThreads Controllers DevCluster Drill Envtest Identity
                 KVCore KVEtcd KVGateway KVReplica KernelNetwork LocalHosts Machine Master MasterSetup Monitoring
-                NetBalancer NetHTTP NetPKI NodeProxy NodeSetup NodeTrials Objects Operations ProcessLog Program Raft
-                Scheduler Supervision System Tracing Worker ArgumentParser Logging NIOCore NIOPosix
+                NetBalancer NetHTTP NetPKI NodeProxy NodeSetup NodeTrials Objects Operations Polling ProcessLog Program
+                Raft Scheduler Supervision System Tracing Worker ArgumentParser Logging NIOCore NIOPosix
                 """),
         module(
             "Sources/tern/Commands",
@@ -444,16 +444,16 @@ let package = Package(
         tests(
             "ControllersTests",
             uses: """
-                API APIServer Access Admission Controllers KVCore KVReplica LocalVolumes NetHTTP NetPKI Objects Raft
-                Scheduler TestSupport Logging NIOCore NIOPosix
+                API APIServer Access Admission Controllers KVCore KVReplica LocalVolumes NetHTTP NetPKI Objects Polling
+                Raft Scheduler TestSupport Logging NIOCore NIOPosix
                 """),
         tests(
             "WorkerTests",
             uses: """
                 API APIClient CLinux CRI DNSServer Fencing Health KernelNetwork Kubelet LocalVolumes NetBalancer
                 NetConnections NetDNS NetGRPC NetHTTP NetPKI NetworkAgents NodeHost NodeSetup NodeTrials PodStorage
-                PodStreams Pods Protobuf Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing Logging
-                NIOCore NIOPosix
+                PodStreams Pods Polling Protobuf Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing
+                Logging NIOCore NIOPosix
                 """),
         tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program Turns"),
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
@@ -468,8 +468,8 @@ let package = Package(
             "ClusterTests",
             uses: """
                 API APIClient APIServer CLinux ChaosCore Controllers Drill Health Identity KVReplica LeaderWork
-                LocalHosts Master MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations ProcessLog Protobuf
-                Raft Serving System TestSupport Logging NIOCore NIOPosix
+                LocalHosts Master MasterSetup Monitoring NetGRPC NetHTTP NetPKI NodeSetup Operations Polling ProcessLog
+                Protobuf Raft Serving System TestSupport Logging NIOCore NIOPosix
                 """, without: "Clients Dashboard"),
         tests(
             "FuzzTests",

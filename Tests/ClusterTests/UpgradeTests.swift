@@ -1,5 +1,5 @@
 // All programs of a cluster are replaced, host by host, while clients use it; then its workers crash. `make test` does
-// this with today's program on both sides. `make test-upgrade` begins with the previous release, which
+// this with today's program on both sides. `make test-system NAME=upgrade` begins with the previous release, which
 // TERN_RELEASED names.
 import API
 import Glibc

@@ -1,6 +1,6 @@
 #!/bin/sh
 ## upgrade a running cluster of the previous release: OLD=program
-# `make test-upgrade`: compiles the previous release, then runs UpgradeTests with a cluster that begins with it. The
+# `make test-system NAME=upgrade`: compiles the previous release, then runs UpgradeTests with a cluster that begins with it. The
 # program is built once and kept in .build/released; OLD=FILE names one that is there already.
 set -eu
 cd "$(dirname "$0")/../../.."
