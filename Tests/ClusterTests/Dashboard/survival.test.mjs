@@ -168,7 +168,6 @@ const tests = {
       "m2: It is down already",
       "m3: Writes stop, and no pod is replaced",
     ]);
-    assert.match(costs(cluster({ majority: undefined }))[0], /earlier build/);
     const alone = cluster();
     for (const name of ["m2", "m3"]) statusOf(alone, name).trials.pop();
     assert.equal(costs(alone)[0], "m1: No other master can take the shared address");
@@ -222,10 +221,7 @@ const tests = {
       text: "Held for m2",
       detail: "new disk, for 3m. It is overdue by 20s.",
     });
-    assert.deepEqual(
-      [{ turn: null }, {}].map((answer) => survival.turn(answer, now).text),
-      ["Free", "Unknown"],
-    );
+    assert.equal(survival.turn({ turn: null }, now).text, "Free");
     const state = cluster();
     assert.equal(survival.backup(state.masters.value, now).text, "None");
     Object.assign(statusOf(state, "m2"), {

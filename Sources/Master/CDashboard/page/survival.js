@@ -316,7 +316,6 @@ function workloadCosts(loss) {
 function controlPlaneCosts(one, view) {
   const { majority } = view.answer;
   if (one.isDown) return [{ tone: "unknown", text: "It is down already" }];
-  if (!majority) return [{ tone: "unknown", text: `Unknown: ${view.answer.answeredBy} runs an earlier build` }];
   if (!majority.exists)
     return [{ tone: "unknown", text: one.member ? "Writes have stopped already" : "Its pods are not replaced" }];
   if (majority.needs.includes(one.member?.name)) return [{ tone: "bad", text: "Writes stop, and no pod is replaced" }];
@@ -343,7 +342,6 @@ export function costs(view, losses) {
 // The turn, the backup and the reserves
 
 export function turn({ turn: held }, now) {
-  if (held === undefined) return { tone: "unknown", text: "Unknown", detail: "This master runs an earlier build." };
   if (!held) return { tone: "ok", text: "Free", detail: "No planned work holds it." };
   const due = Date.parse(held.due);
   const end = due > now ? "" : ` It is overdue by ${age(due, now) || "an unknown time"}.`;

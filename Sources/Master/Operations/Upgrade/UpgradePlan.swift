@@ -124,7 +124,7 @@ package struct UpgradePlan: Sendable {
     }
 
     /// A worker of `41be169d` tells no commit, so the version alone decides for workers.
-    private func isTooOld(_ member: MemberVersion) -> Bool {
+    package func isTooOld(_ member: MemberVersion) -> Bool {
         guard let version = member.version, let oldest = Self.oldest.version, !runsTarget(member) else { return false }
         return version < oldest || (version == oldest && member.build?.seconds ?? .infinity < Self.oldest.seconds)
     }

@@ -22,7 +22,7 @@ struct ClusterMachines {
         connection = try await target.connect()
     }
 
-    /// nil if the member's program is too old for it, or no Tern.
+    /// nil for a stock kubelet.
     func facts(of member: MemberVersion, withInstalled: Bool = false) async throws -> JSON? {
         try await send("GET", MachineControl.path + (withInstalled ? "?installed=1" : ""), to: member)
     }
@@ -99,7 +99,7 @@ struct ClusterMachines {
 
     /// Throws if a restart would start another program than the one that runs, and so carry out an upgrade unasked.
     func requireNoUpgrade(of member: MemberVersion) async throws {
-        // A build that cannot be asked is not restarted either.
+        // A stock kubelet is not restarted either.
         guard let facts = try await Wait.forAnswer({ try await facts(of: member, withInstalled: true) }) else {
             return
         }

@@ -132,7 +132,7 @@ package struct ClusterDrill: Sendable {
         for member in members {
             let subject: String = "\(member.role.rawValue) \(member.name)"
             guard let facts = try await Wait.forAnswer({ try await machines.facts(of: member) }) else {
-                throw CommandFailure("\(subject) runs a build without drills: tern upgrade plan")
+                throw CommandFailure("\(subject) runs a stock kubelet, which takes no faults")
             }
             if facts["drills"] != true, member.role == .master || workers.contains(member.name) {
                 throw CommandFailure("\(subject) runs with --no-drills")

@@ -46,7 +46,7 @@ extension ClusterMachines {
     func press(_ kind: MachineOrder.Kind, on member: MemberVersion) async throws {
         let before: JSON? = try await facts(of: member)?["reboot"]
         _ = try await send(MachineOrder(kind: kind), to: member)
-        // The release before `RebootOrder` does not tell.
+        // A machine of `41be169d` does not tell.
         guard let former = before?["order"] else { return }
         var cause: String?
         let isTaken = try await Wait(seconds: RebootOrder.patienceSeconds + 30).until {

@@ -13,14 +13,13 @@ struct MemberReturn {
     private let formerStart: JSON?
     private let formerTroubles: Set<[String]>
 
-    /// Takes the look from before the restart. Returns nil if the member's build cannot be asked to restart.
-    init?(_ member: MemberVersion, _ machines: ClusterMachines) async throws {
+    /// Takes the look from before the restart.
+    init(_ member: MemberVersion, _ machines: ClusterMachines) async throws {
         let before = try await Wait(seconds: 20).insist {
             (facts: try await machines.facts(of: member), troubles: try await machines.troubles())
         }
-        guard let facts = before.facts else { return nil }
         (self.member, self.machines) = (member, machines)
-        (formerStart, formerTroubles) = (facts["start"], Set(before.troubles.map(Self.kind)))
+        (formerStart, formerTroubles) = (before.facts?["start"], Set(before.troubles.map(Self.kind)))
     }
 
     private static func kind(_ finding: Finding) -> [String] { [finding.subject, finding.health?.name ?? ""] }

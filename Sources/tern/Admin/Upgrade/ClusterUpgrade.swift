@@ -2,6 +2,7 @@
 // so it can be interrupted and repeated.
 import API
 import APIClient
+import Drill
 import Health
 import KVCore
 import Machine
@@ -36,6 +37,12 @@ package struct ClusterUpgrade {
 
     /// A member may take `seconds` to come back. One that is off is left out and named, and the command then fails.
     package func apply(seconds: Int) async throws {
+        // A cluster that is too old may not know the turn.
+        let first = try await Wait.forAnswer { try await self.plan() }
+        guard !first.members.contains(where: first.isTooOld) else {
+            printLine(first.text)
+            throw CommandEnd(.failure)
+        }
         try await machines.holdTurn(.upgrade, reason: "tern upgrade apply", record: ["backups": backups]) { rollout in
             // The interrupted command may have left a member starting.
             if rollout.hasTakenOver { _ = try await machines.waitUntilWhole(seconds: 10) }
@@ -66,13 +73,7 @@ package struct ClusterUpgrade {
         }
 
         mutating func prepare(_ member: MemberVersion) async throws {
-            let subject = "\(member.role.rawValue) \(member.name)"
             proof = try await MemberReturn(member, upgrade.machines)
-            guard proof != nil else {
-                let commands = (plan?.commands(member) ?? []).map { "\n  \($0)" }.joined()
-                throw CommandFailure(
-                    "\(subject) runs a build that cannot be asked to restart. Do this, then repeat:\(commands)")
-            }
         }
 
         func act(on member: MemberVersion) async throws {
