@@ -173,7 +173,8 @@ struct Leaf: Sendable, CustomTestStringConvertible {
 
     @Test(arguments: ["5c295531", "41be169d"])
     func `every command and flag of a released build is still known`(build: String) throws {
-        let record = try String(contentsOfFile: "\(checkout)/Tests/Data/Released/\(build)/commands.txt", encoding: .utf8)
+        let record = try String(
+            contentsOfFile: "\(checkout)/Tests/Data/Released/\(build)/commands.txt", encoding: .utf8)
         #expect(record.count > 5000)
         for entry in record.split(separator: "\n") {
             let words = entry.split(separator: " ").dropFirst().map(String.init)
