@@ -39,6 +39,15 @@ struct WriteFailureTests {
         #expect(failing(every(4, of: 41)) == [])
     }
 
+    @Test func `a server error counts also without a reason, unless a webhook or a second budget has refused`() {
+        func four(_ message: String) -> [StatusError?] {
+            .init(repeating: Status.failure("", message, code: 500), count: 4)
+        }
+        #expect(failing(four("conversion webhook for a/v1, Kind=B failed")) == ["pods"])
+        #expect(failing(four("admission webhook \"a\" denied the request")) == [])
+        #expect(failing(four("This pod has more than one PodDisruptionBudget"), of: "pods/eviction") == [])
+    }
+
     @Test func `a slow write counts`() {
         #expect(failing([nil], taking: 8) == ["pods"])
         #expect(failing([nil, nil], taking: 7) == [])

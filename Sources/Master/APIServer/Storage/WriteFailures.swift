@@ -78,7 +78,8 @@ package struct WriteFailures: Sendable {
         guard began >= countsFrom, streaks.count < Self.kindsMax || streaks[kind] != nil else { return }
         var streak: Streak = Streak(began: began, ended: now)
         if let earlier = streaks[kind], earlier.count > 0, began - earlier.ended <= Self.memory { streak = earlier }
-        streak.add(began: began, now: now, cause: String(cause.prefix(500)))
+        streak.add(
+            began: began, now: now, cause: cause.count <= 500 ? cause : "\(cause.prefix(247)) ... \(cause.suffix(248))")
         streak.successesInRow = 0
         streaks[kind] = streak
     }
@@ -119,8 +120,10 @@ package struct WriteFailures: Sendable {
             || (kind.isOwn && kind.resource == GroupVersionResource.endpointSlices.groupResource)
         switch ending {
         case .abandoned: return "its client gives up waiting"
-        case .refused(let error) where error.code >= 500 && !error.reason.isEmpty: return error.message
-        case .refused(let error) where isRecord && error.message.contains(" denied "): return error.message
+        case .refused(let error) where error.message.contains(" denied "): return isRecord ? error.message : nil
+        // As in Kubernetes, the eviction of a pod that two budgets select is answered with 500 and no reason.
+        case .refused(let error) where error.reason.isEmpty && kind.resource == "pods/eviction": return nil
+        case .refused(let error) where error.code >= 500: return error.message
         default: return took >= slow ? "it takes \(slow.components.seconds) s or longer" : nil
         }
     }
