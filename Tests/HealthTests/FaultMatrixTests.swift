@@ -80,6 +80,15 @@ struct FaultMatrixTests {
         .vital("lowRanges", [TrialFailure.low(.nodePorts).tree], "cluster-reserve-low cluster"),
         .vital("waitingPod", "default/web gets no node", "pods-wait cluster"),
         .vital("lostVolumes", [["claim": "shop/data", "cause": "DataMissing"]], "volume-lost shop/data"),
+        .vital(
+            "stoppedWorkloads", [["key": "a/deployment/b", "isDown": true, "evidence": "x"]],
+            "workload-down a/deployment/b"),
+        .vital("stoppedWorkloads", [["key": "a/cronjob/b", "evidence": "x"]], "workload-degraded a/cronjob/b"),
+        Fault("a clock two days ahead", "master-clock-differs m2") { scene in
+            for (name, offset) in [("m1", 1.0), ("m2", 172_800), ("m3", -2)] {
+                scene.statuses[name]?["time"] = .double(Timestamp.nowSeconds() + offset)
+            }
+        },
         .vital("missedNodes", ["w2"], "node-down w2"),
         .vital("lowReserves", [TrialFailure.low(.inodes).tree], "master-reserve-low m2"),
         Fault("API port blocked", "master-api-blocked m2") { $0.statuses["m2"] = nil },

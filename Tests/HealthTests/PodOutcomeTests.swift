@@ -65,6 +65,18 @@ struct PodOutcomeTests {
         #expect(watch(seconds: 1) { _ in [tolerant] }.waitingPod == nil)
     }
 
+    @Test mutating func `a pod without the toleration for dedicated nodes is its owner's matter`() {
+        for index in nodes.indices { nodes[index].taints = [Taint(["key": "team", "effect": "NoSchedule"])] }
+        nodes[1].isDedicated = true
+        #expect(watch(seconds: 30) { _ in [PodOutcomes.Pod("a/b")] }.waitingPod == nil)
+    }
+
+    @Test(arguments: [([90, 95], []), ([99, 104], []), ([100, 104], ["w1"]), ([], ["w1"])] as [([Double], [String])])
+    func `only the master that started first doubts the nodes`(others: [Double], doubted: [String]) {
+        var unconfirmed = UnconfirmedNodes(occupied: ["w1"], startedAt: 100.5, othersStartedAt: others, now: .zero)
+        #expect(unconfirmed.round(heard: [], starting: [], now: .seconds(1)) == doubted)
+    }
+
     @Test func `the unready pods of a node count only just after its return`() {
         var (outcomes, found) = (PodOutcomes(), MasterOutcomes())
         let areReturning: [Bool] = [(0, true), (1, false), (15, true), (16, true)].map { second, isReady in

@@ -214,6 +214,7 @@ struct MasterService: HTTPService {
         status["vitals"] = vitals.tree
         status["failedChecks"] = JSON(notServingReason.map { ["membership": $0] } ?? server.failedChecks)
         status["build"] = JSON(ProgramBuild.metricLabels(of: configuration.build))
+        status["time"] = .double(Timestamp.nowSeconds())
         status["apiPort"] = .int(Int64(configuration.apiPort))
         for (name, count) in webhooks.refusals(since: Timestamp.nowSeconds() - Self.refusalSeconds) where count > 0 {
             status["webhookRefusals", name] = .int(Int64(count))

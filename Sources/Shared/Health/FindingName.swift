@@ -23,6 +23,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     case masterReserveLow = "master-reserve-low"
     case masterCertificateExpires = "master-certificate-expires"
     case masterTrialUnknown = "master-trial-unknown"
+    case masterClockDiffers = "master-clock-differs"
     case twoHistories = "two-histories"
     case linkDown = "link-down"
     case singleMaster = "single-master"
@@ -72,12 +73,16 @@ package enum FindingName: String, CaseIterable, Sendable {
     case nodeReserveLow = "node-reserve-low"
     case podTrafficUnencrypted = "pod-traffic-unencrypted"
 
+    case workloadDown = "workload-down"
+    case workloadDegraded = "workload-degraded"
+
     case volumeLost = "volume-lost"
     case volumeOverSize = "volume-over-size"
 
     /// What the subject of a finding names.
     package enum Area: Sendable {
-        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn, claim
+        case verdict, work, leader, masters, master, loop, store, address, backup, authority, node, turn, claim,
+            workload
     }
 
     package var area: Area {
@@ -92,7 +97,8 @@ package enum FindingName: String, CaseIterable, Sendable {
             .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
             .twoHistories, .linkDown, .cannotTakeAddress, .cannotBackUp, .cannotRevert:
             .master
-        case .dailyBackupFailed: .master
+        case .dailyBackupFailed, .masterClockDiffers: .master
+        case .workloadDown, .workloadDegraded: .workload
         case .loopStuck, .cacheBehind: .loop
         case .volumeLost: .claim
         case .storeNearlyFull, .storeFull, .storeHistoryShort, .storeDamaged, .storeUndecided, .restoredCopy: .store
@@ -111,7 +117,7 @@ package enum FindingName: String, CaseIterable, Sendable {
 
     package var level: HealthLevel {
         switch self {
-        case .writesFail, .podsWait, .nodePortsClosed: .failing
+        case .writesFail, .podsWait, .nodePortsClosed, .workloadDown: .failing
         case .noMajority, .storeFull, .storeUndecided, .addressUnheld, .noNodeReady, .podNetworkUnreachable,
             .serviceUnreachable, .dnsUnreachable:
             .failing
@@ -148,7 +154,7 @@ package enum FindingName: String, CaseIterable, Sendable {
             .cannotTakeAddress, .cannotBackUp, .cannotRevert, .twoHistories, .mastersDiffer, .plannedWork, .turnOverdue:
             false
         case .podsWait, .masterReserveLow, .clusterReserveLow, .volumeOverSize: false
-        case .cacheBehind, .dailyBackupFailed: false
+        case .cacheBehind, .dailyBackupFailed, .masterClockDiffers, .workloadDown, .workloadDegraded: false
         case .nodeDown, .nodeNotReady, .nodePressure: true
         default: area != .node
         }
@@ -158,7 +164,7 @@ package enum FindingName: String, CaseIterable, Sendable {
     var patience: Duration {
         switch self {
         case .writesFail, .podsWait: .zero
-        case .volumeLost: .zero
+        case .volumeLost, .workloadDown, .workloadDegraded: .zero
         // These come from stored state or from a part that has already waited, and do not flicker.
         case .singleMaster, .noBackups, .backupFailed, .backupMissing, .backupPaused, .authorityExpires,
             .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld,

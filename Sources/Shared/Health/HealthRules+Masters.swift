@@ -11,6 +11,8 @@ extension HealthRules {
     /// The lifetime of the certificates that a master issues for itself at its start, and the notice before their end.
     private static let certificateDays: Double = 3650
     private static let certificateNoticeDays: Double = 35
+    /// A token is accepted for so long before its start and after its end.
+    private static let clockSecondsMax: Double = 60
     private static let apiPort: String = "port 6443"
     private static let peerPort: String = "port 2380"
 
@@ -292,6 +294,22 @@ extension HealthRules {
                     remedy: "wait: its master gives way after --stall-timeout; sooner: "
                         + remedies.restart(.master, name: master.name, address: master.host))
             }
+        }
+    }
+
+    /// The middle one of the masters' clocks counts as right.
+    var clocks: [Symptom] {
+        let offsets: [(name: String, seconds: Double)] = answers.compactMap { master, report in
+            report.clockOffset.map { (master.name, $0) }
+        }
+        guard let middle = offsets.map(\.seconds).sorted().dropFirst((offsets.count - 1) / 2).first else { return [] }
+        return offsets.filter { abs($0.seconds - middle) > Self.clockSecondsMax }.map { name, seconds in
+            let distance: String =
+                "\(Timestamp.humanDuration(min(abs(seconds - middle), 1e10))) \(seconds < middle ? "behind" : "ahead of")"
+            return Symptom(
+                .masterClockDiffers, name,
+                "its clock is \(distance) the other masters', so they may refuse each other's tokens",
+                remedy: "on the machine that is wrong: \(ClockDifference.remedy)")
         }
     }
 

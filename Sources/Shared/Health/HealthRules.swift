@@ -4,7 +4,7 @@ import API
 
 /// A fault as one round of evidence shows it.
 package struct Symptom: Hashable, Sendable {
-    /// Texts from machines are cut to this many characters.
+    /// Texts from machines are shortened to this many characters.
     private static let evidenceMax: Int = 1200
 
     package var name: FindingName
@@ -19,7 +19,7 @@ package struct Symptom: Hashable, Sendable {
 
     init(_ name: FindingName, _ subject: String, _ evidence: String, remedy: String, patience: Duration? = nil) {
         (self.name, self.subject, self.remedy) = (name, subject, remedy)
-        self.evidence = String(evidence.prefix(Self.evidenceMax))
+        self.evidence = evidence.shortened(to: Self.evidenceMax)
         self.patience = patience ?? name.patience
     }
 
@@ -27,6 +27,13 @@ package struct Symptom: Hashable, Sendable {
         HealthFinding(
             name: name.rawValue, subject: subject, level: level ?? name.level, since: since, evidence: evidence,
             remedy: remedy)
+    }
+}
+
+extension String {
+    /// Leaves out the middle, because an error names its cause at the end.
+    package func shortened(to countMax: Int) -> String {
+        count <= countMax ? self : "\(prefix(countMax / 2 - 3)) ... \(suffix(countMax / 2 - 2))"
     }
 }
 
@@ -54,18 +61,26 @@ package struct HealthRules {
     var remedies: Remedies { evidence.remedies }
     var hasLeader: Bool { answers.contains { $0.report.hasLeader } }
 
+    /// Replicated state is best read from the masters that are current. During an election none is, which must not end
+    /// a finding.
+    var currentReports: [MasterReport] {
+        let current: [MasterReport] = answers.map(\.report).filter(\.isReady)
+        return current.isEmpty ? answers.map(\.report) : current
+    }
+
     package var symptoms: [Symptom] {
         guard evidence.mastersAge <= HealthEvidence.ageMax else { return [old("masters", evidence.mastersAge)] }
         let isolated: [Symptom] = outvoted
         guard isolated.isEmpty else { return isolated }
         let parts: [[Symptom]] = [
             masters, links, store, loops, caches, voters, differences, majority, address, backup, authority, nodes,
-            lostVolumes
+            clocks, lostVolumes
         ]
         let causes: [Symptom] = parts.flatMap { $0 }
         let seen: [Symptom] = outcomes(beside: causes)
         let down: Set<String> = Set(seen.filter { $0.name == .nodeDown }.map(\.subject))
         return causes.filter { $0.name != .kubeletUnreachable || !down.contains($0.subject) } + seen
+            + workloads(beside: causes + seen)
     }
 
     /// The symptoms that a command may report without knowing how long they have lasted.
@@ -77,7 +92,7 @@ package struct HealthRules {
 
     /// Whether the evidence is recent enough to show that a fault of this area has ended.
     func sees(_ area: FindingName.Area) -> Bool {
-        let nodesAge: Duration = [.node, .claim].contains(area) ? evidence.nodes?.age ?? .zero : .zero
+        let nodesAge: Duration = [.node, .claim, .workload].contains(area) ? evidence.nodes?.age ?? .zero : .zero
         return area == .verdict || max(evidence.mastersAge, nodesAge) <= HealthEvidence.ageMax
     }
 
@@ -108,8 +123,7 @@ package struct HealthRules {
     /// The state of backups is replicated, so it is best read from a master that is current. During an election none
     /// is, which must not end a finding.
     private var backup: [Symptom] {
-        let current = answers.first(where: \.report.isReady)
-        guard let (master, report) = current ?? answers.first else { return [] }
+        guard let (master, report) = answers.first(where: \.report.isReady) ?? answers.first else { return [] }
         func offsite(_ words: String) -> String { remedies.offsite(words, on: master) }
         switch report.backup {
         case .current: return []

@@ -68,8 +68,13 @@ package struct MasterReport: Sendable {
     /// The checks of `/readyz` that fail, each with its reason.
     package let failedChecks: [String: String]
 
+    /// How many seconds the master's clock was ahead of the reader's when it answered; nil if it tells no time.
+    package let clockOffset: Double?
+
     /// nil for another answer, such as that of a master which has not joined its cluster.
-    package init?(status: JSON) {
+    package init?(status: JSON) { self.init(status: status, receivedAt: Timestamp.nowSeconds()) }
+
+    package init?(status: JSON, receivedAt: Double) {
         guard let role = status["role"]?.string else { return nil }
         (tree, self.role) = (status, role)
         name = status["name"]?.string ?? ""
@@ -79,6 +84,7 @@ package struct MasterReport: Sendable {
         members = (status["members"]?.elements ?? []).map(StoreMember.init)
         stateBytes = status["stateBytes"]?.int ?? 0
         startedAt = status["startedAt"]?.string.flatMap(Timestamp.parse)
+        clockOffset = status["time"]?.double.map { $0 - receivedAt }
         loops = (status["loops"]?.elements ?? []).map {
             LoopTrouble(
                 loop: $0["loop"]?.string ?? "", object: $0["object"]?.string ?? "",

@@ -84,6 +84,7 @@ package struct MasterOutcomes: Hashable, Sendable {
     /// Pods have waited for some seconds, so a finding may follow.
     package var arePodsLate: Bool = false
     package var lostVolumes: [VolumeLoss] = []
+    package var stoppedWorkloads: [StoppedWorkload] = []
 
     package init() {}
 
@@ -100,6 +101,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         unheardNodes = vitals["unheardNodes"]?.elements.compactMap(\.string) ?? []
         muteNodes = vitals["muteNodes"]?.elements.compactMap(\.string) ?? []
         lostVolumes = (vitals["lostVolumes"]?.elements ?? []).map { VolumeLoss(tree: $0) }
+        stoppedWorkloads = (vitals["stoppedWorkloads"]?.elements ?? []).map(StoppedWorkload.init)
         hearsNoWorker = vitals["hearsNoWorker"] == true
         lowReserves = (vitals["lowReserves"]?.elements ?? []).map(TrialFailure.init)
         lowRanges = (vitals["lowRanges"]?.elements ?? []).map(TrialFailure.init)
@@ -120,6 +122,7 @@ package struct MasterOutcomes: Hashable, Sendable {
         for (field, nodes) in lists where !nodes.isEmpty { vitals[field] = .array(nodes.map { .string($0) }) }
         if !reserves.isEmpty { vitals["reserves"] = .array(reserves) }
         if !lostVolumes.isEmpty { vitals["lostVolumes"] = .array(lostVolumes.map(\.tree)) }
+        if !stoppedWorkloads.isEmpty { vitals["stoppedWorkloads"] = .array(stoppedWorkloads.map(\.tree)) }
         if othersServe { vitals["othersServe"] = true }
         if hearsNoWorker { vitals["hearsNoWorker"] = true }
         if arePodsLate { vitals["arePodsLate"] = true }

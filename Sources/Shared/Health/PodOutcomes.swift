@@ -8,6 +8,8 @@ package struct PodOutcomes: Sendable {
         package let isReady: Bool
         /// The taints that keep new pods out.
         package var taints: [Taint] = []
+        /// Whether it runs pods that were written for its taints. The taints are meant then.
+        package var isDedicated: Bool = false
         /// Whether Tern's worker runs it. Other nodes may be simulated, and report on no pod.
         package var isWorker: Bool = true
         /// Whether its trial of a pod's start fails.
@@ -84,11 +86,11 @@ package struct PodOutcomes: Sendable {
     /// Whether some pod has waited since an earlier round, so that the next one should come soon.
     package var hasQueues: Bool { !queues.isEmpty }
 
-    /// Names a pod for which every ready node is broken or has a taint. While some node takes all pods, a pod without a
-    /// place is its owner's matter.
+    /// Names a pod for which every ready node is broken or has a taint. While some node takes all pods, or those that it
+    /// is dedicated to, a pod without a place is its owner's matter.
     private static func barredPod(_ pods: [Pod], _ ready: [Node], broken: Set<String>) -> String? {
         let working: [Node] = ready.filter { !broken.contains($0.name) }
-        guard !ready.isEmpty, working.allSatisfy({ !$0.taints.isEmpty }) else { return nil }
+        guard !ready.isEmpty, working.allSatisfy({ !$0.taints.isEmpty && !$0.isDedicated }) else { return nil }
         let barred: Pod? = pods.first { pod in
             guard pod.node.isEmpty else { return pod.isPending && broken.contains(pod.node) }
             guard let tolerations = pod.tolerations else { return false }

@@ -9,7 +9,10 @@ package struct UnconfirmedNodes: Sendable {
     /// For each node that ran pods at the start, when its first probe was noticed.
     private var heardAt: [String: Duration?]
 
-    package init(occupied: [String], now: Duration) {
+    /// Only the master that has run longest can have been away together with all others, so in a rolling restart no
+    /// master doubts a node. The starts are in seconds since 1970, and those of the others are rounded down.
+    package init(occupied: [String], startedAt: Double = 0, othersStartedAt: [Double] = [], now: Duration) {
+        let occupied: [String] = othersStartedAt.contains { $0 < startedAt.rounded(.down) } ? [] : occupied
         (began, heardAt) = (now, Dictionary(occupied.map { ($0, Duration?.none) }) { first, _ in first })
     }
 

@@ -3,7 +3,7 @@ import API
 import Turns
 
 extension Verdict {
-    /// Adds the finding for a turn. While its work goes on in time, the masters may differ.
+    /// Adds the finding for a turn. While its work goes on in time, the masters may differ and workloads may pause.
     package func during(_ turn: Turn?, now: Double) -> Verdict {
         guard let turn else { return self }
         let subject = turn.machine ?? HealthRules.cluster
@@ -14,7 +14,10 @@ extension Verdict {
         }
         let planned = Symptom(
             .plannedWork, subject, "planned: \(turn.summary)", remedy: "none is needed; tern turn shows the progress")
-        let kept = findings.filter { !turn.purpose.changesMasters || $0.name != FindingName.mastersDiffer.rawValue }
+        let kept = findings.filter { finding in
+            let name = FindingName(rawValue: finding.name)
+            return name?.area != .workload && !(turn.purpose.changesMasters && name == .mastersDiffer)
+        }
         return Verdict(findings: kept + [planned.finding(since: turn.began)])
     }
 

@@ -1,5 +1,7 @@
-// Tells other parts of a master about the changes in the controllers' caches that belong into the cluster's history.
+// Tells other parts of a master about the changes in the controllers' caches that belong into the cluster's history or its
+// verdict.
 // The handlers are called on every master, in the order of the changes, and must not block.
+import API
 
 extension Caches {
     /// Calls the handler when a node is added or deleted, or changes its readiness or its version. The handler
@@ -8,6 +10,11 @@ extension Caches {
         nodes.onChange { name, old, new in
             if old?.ready != new?.ready || old?.kubeletVersion != new?.kubeletVersion { handler(name, new) }
         }
+    }
+
+    /// Calls the handler for each change in one of these caches, with the object before and after it.
+    package func onChange(of cache: IndexedCache<JSON>, _ handler: @escaping @Sendable (JSON?, JSON?) -> Void) {
+        cache.onChange { _, old, new in handler(old, new) }
     }
 
     /// Calls the handler when the controllers begin to take a pod from its node.

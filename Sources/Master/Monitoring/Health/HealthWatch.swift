@@ -176,7 +176,9 @@ package final class HealthWatch: Sendable {
         let unreached: [String] = memory.silent.filter { ports[$0] != .open }.sorted()
         let room: Int64? = MemoryRoom.ownBytes
         state.withLock { ($0.unreached, $0.memoryRoomBytes) = (unreached, room) }
-        outcomes.round { status.hasJoined && status.lag == nil ? conditions.occupied : nil }
+        outcomes.round(beside: Array(answers.values)) {
+            status.hasJoined && status.lag == nil ? conditions.occupied : nil
+        }
         // This master's own report has the results of this round.
         var survey: MasterSurvey = surveyor.survey(of: answers)
         for (index, master) in survey.masters.enumerated() {

@@ -45,7 +45,9 @@ package final class OutcomeWatch: Sendable {
     private let controllers: ControllerGroup
     private let replica: Replica
     private let probes: WorkerProbes
+    private let workloads: WorkloadWatch
     private let reserves: MasterReserves
+    private let startedAt: Double = Timestamp.nowSeconds()
     private let poolSize: Int?
     private let logger: Logger
     private let state: Mutex<State> = Mutex(State())
@@ -55,6 +57,7 @@ package final class OutcomeWatch: Sendable {
         _ probes: WorkerProbes, _ logger: Logger
     ) {
         self.probes = probes
+        workloads = WorkloadWatch(controllers.caches)
         (self.server, self.controllers, self.replica, self.logger) = (server, controllers, replica, logger)
         poolSize = configuration.cloudAddresses.flatMap { StaticPoolProvider(pool: $0)?.size }
         reserves = MasterReserves(
@@ -102,8 +105,9 @@ package final class OutcomeWatch: Sendable {
         return outcomes
     }
 
-    /// `occupied` returns the nodes that run pods, or nil while the state may be old.
-    func round(occupied: () -> [String]?) {
+    /// `others` are the other masters' reports. `occupied` returns the nodes that run pods, or nil while the state may be
+    /// old.
+    func round(beside others: [MasterReport], occupied: () -> [String]?) {
         let view: KVView = replica.view()
         reserves.measure(view, balancers: poolSize.map { ReserveLedger.Level(wanted: wantedAddresses, ofPool: $0) })
         let last: ContinuousClock.Instant = state.withLock { exchange(&$0.roundAt, with: .now) }
@@ -116,7 +120,9 @@ package final class OutcomeWatch: Sendable {
         found.returningNodes = Array(found.returningNodes.prefix(Self.itemsMax))
         found.restartedNodes = Array(found.restartedNodes.prefix(Self.itemsMax))
         found.lostVolumes = Array(controllers.caches.storage.losses.prefix(Self.itemsMax))
-        found.unconfirmedNodes = Array(unconfirmedNodes(occupied).prefix(Self.itemsMax))
+        let told: [StoppedWorkload] = others.filter(\.isReady).flatMap(\.vitals.outcomes.stoppedWorkloads)
+        found.stoppedWorkloads = workloads.round(told: told, view, now: WriteOutcomes.now)
+        found.unconfirmedNodes = Array(unconfirmedNodes(occupied, beside: others).prefix(Self.itemsMax))
         let low: [TrialFailure] = reserves.low.own
         probes.forget(probes.arrivals.byNode.keys.filter { controllers.caches.nodes.get($0) == nil })
         state.withLock { ($0.pods, $0.found, $0.lowReserves) = (pods, found, low) }
@@ -139,11 +145,16 @@ package final class OutcomeWatch: Sendable {
         return Set(services.map { CloudPlan.addresses(of: $0).first ?? $0.uid }).count
     }
 
-    private func unconfirmedNodes(_ occupied: () -> [String]?) -> [String] {
+    private func unconfirmedNodes(_ occupied: () -> [String]?, beside others: [MasterReport]) -> [String] {
         let now: Duration = WriteOutcomes.now
         let starting: Set<String> = Set(controllers.caches.unreadyPods.map(\.nodeName))
         return state.withLock { state in
-            state.unconfirmed = state.unconfirmed ?? occupied().map { UnconfirmedNodes(occupied: $0, now: now) }
+            state.unconfirmed =
+                state.unconfirmed
+                ?? occupied().map {
+                    UnconfirmedNodes(
+                        occupied: $0, startedAt: startedAt, othersStartedAt: others.compactMap(\.startedAt), now: now)
+                }
             let heard: Set<String> = Set(probes.arrivals.byNode.keys)
             return state.unconfirmed?.round(heard: heard, starting: starting, now: now) ?? []
         }

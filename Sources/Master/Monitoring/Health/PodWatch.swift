@@ -33,7 +33,12 @@ struct PodWatch: Sendable {
                 pods.append(pod)
             }
         }
-        let nodes: [PodOutcomes.Node] = controllers.caches.nodes.all.map(Self.node)
+        var nodes: [PodOutcomes.Node] = controllers.caches.nodes.all.map(Self.node)
+        if !unbound.isEmpty, nodes.allSatisfy({ !$0.taints.isEmpty }) {
+            for index in nodes.indices.prefix(Self.specsMax) {
+                nodes[index].isDedicated = Self.isDedicated(nodes[index], controllers.caches, view)
+            }
+        }
         outcomes.round(nodes: nodes, pods: pods, isLeader: controllers.isActive, now: now, into: &found)
     }
 
@@ -45,13 +50,23 @@ struct PodWatch: Sendable {
         return node
     }
 
+    /// A DaemonSet's pods tolerate a cordon by themselves, and add-ons often tolerate the masters' taint, so neither counts.
+    private static func isDedicated(_ node: PodOutcomes.Node, _ caches: Caches, _ view: KVView) -> Bool {
+        guard !node.taints.contains(where: { $0.key == "node-role.kubernetes.io/control-plane" }) else { return false }
+        let residents: [PodView] = caches.pods.values("node:\(node.name)").filter {
+            $0.isActive && $0.owner?.kind != "DaemonSet"
+        }
+        return residents.prefix(specsMax).contains { pod in
+            let named: [JSON] = (view.pod(pod)?["spec", "tolerations"]?.elements ?? []).filter { $0["key"] != .none }
+            return node.taints.allSatisfy { taint in named.contains { Toleration($0).tolerates(taint) } }
+        }
+    }
+
     /// The scheduler says nothing about a pod of another scheduler, or while a pod waits for a volume or a device.
     private static func unbound(_ cached: PodView, _ view: KVView) -> PodOutcomes.Pod {
         var pod = PodOutcomes.Pod(cached.key)
         pod.tolerations = nil
-        guard let stored = view.get(StoreKey.object(.pods, namespace: cached.namespace, name: cached.name)),
-            let tree = StoredObject(stored.value, revision: stored.modRevision)?.tree(
-                GroupVersionKind("", "v1", "Pod")),
+        guard let tree = view.pod(cached),
             let spec = tree["spec"], spec["schedulingGates"]?.elements.isEmpty != false
         else { return pod }
         pod.tolerations = (spec["tolerations"]?.elements ?? []).map(Toleration.init)

@@ -14,7 +14,10 @@ extension Diagnosis {
         var findings: [Finding] = findings
         for master in survey.masters {
             let machine: Finding.Machine = .master(master.name)
-            if let clock = master.clock?.trouble(beside: "\(master.name)'s") {
+            let isKnown: Bool = findings.contains {
+                $0.machine == machine && $0.health?.name == FindingName.masterClockDiffers.rawValue
+            }
+            if !isKnown, let clock = master.clock?.trouble(beside: "\(master.name)'s") {
                 // A master whose clock is far off refuses every certificate, and so only seems to be down.
                 if master.report == nil { findings.removeAll { $0.machine == machine } }
                 findings.append(
@@ -61,12 +64,14 @@ extension Finding {
             case .verdict: "verdict"
             case .turn: "turn"
             case .claim: "claim \(finding.subject)"
+            case .workload: "workload \(finding.subject)"
             case .loop: finding.part
             case nil: finding.subject
             }
         let isTrouble: Bool = !finding.isAccepted && name?.isNote != true && finding.level != .ok
         self.init(subject, isTrouble ? finding.evidence : nil, remedy: finding.remedy)
-        allowsUpgrade = Self.upgradable.contains { $0 == name } || [.node, .work, .claim].contains(name?.area)
+        allowsUpgrade =
+            Self.upgradable.contains { $0 == name } || [.node, .work, .claim, .workload].contains(name?.area)
         health = finding
         if name?.area == .master { machine = .master(finding.subject) }
         if name?.area == .node { machine = .node(finding.subject) }

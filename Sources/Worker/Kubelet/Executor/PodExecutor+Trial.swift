@@ -13,7 +13,7 @@ import System
 
 extension PodExecutor {
     private static let (failedInterval, usualInterval): (Duration, Duration) = (.seconds(5), .seconds(2))
-    private static let causeLengthMax: Int = 300
+    private static let causeLengthMax: Int = 500
     private static let sandboxName: String = "tern-start-trial"
 
     package var startOutcome: TrialOutcome { starts.withLock { $0.outcome } }
@@ -36,7 +36,7 @@ extension PodExecutor {
             if step == .sandbox, await remainingSandboxCount() >= StartLedger.missesMin { continue }
             let cause: String? = step == .files ? await tryFiles() : await trySandbox()
             if Task.isCancelled { return }
-            let text: String? = cause.map { String($0.prefix { !$0.isNewline }.prefix(Self.causeLengthMax)) }
+            let text: String? = cause.map { String($0.prefix { !$0.isNewline }).shortened(to: Self.causeLengthMax) }
             starts.withLock { $0.record(step, cause: text, now: Clock.steady()) }
         }
         switch startOutcome {
