@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct ConfigMapKind: StoredKind {
-    init() {}
     /// The limit on the total size of the values.
     static let bytesMax = 1024 * 1024
 
@@ -32,8 +31,6 @@ struct ConfigMapKind: StoredKind {
 }
 
 struct SecretKind: StoredKind {
-    init() {}
-
     func prepareForCreate(_ write: inout WriteRequest) {
         mergeStringData(&write.object)
         for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {

@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct EventKind: StoredKind {
-    init() {}
     var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
     /// The limit for `reportingInstance`, `action` and `reason`, not for the Event's own name.

@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct NamespaceKind: StoredKind {
-    init() {}
     var nameRule: NameRule { .label }
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }

@@ -6,7 +6,6 @@ import Objects
 struct NodeKind: StoredKind {
     private let rangeFinder = NodeRangeFinder()
 
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
 

@@ -5,7 +5,6 @@ import Objects
 
 struct RoleKind: StoredKind {
     var isNamespaced: Bool
-    init(isNamespaced: Bool) { self.isNamespaced = isNamespaced }
     var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
 
@@ -52,7 +51,6 @@ struct RoleKind: StoredKind {
 
 struct RoleBindingKind: StoredKind {
     var isNamespaced: Bool
-    init(isNamespaced: Bool) { self.isNamespaced = isNamespaced }
     var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
     private static let group = "rbac.authorization.k8s.io"

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct RuntimeClassKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var createsOnUpdate: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }

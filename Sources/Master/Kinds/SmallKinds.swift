@@ -35,7 +35,6 @@ package struct ServiceAccountKind: StoredKind {
 }
 
 struct LeaseKind: StoredKind {
-    init() {}
     var createsOnUpdate: Bool { true }
     /// An update must name the version that it replaces, or a client could take the Lease from its holder.
     var allowsUnconditionalUpdate: Bool { false }

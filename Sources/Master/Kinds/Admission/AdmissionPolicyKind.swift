@@ -5,9 +5,7 @@ import CEL
 import Objects
 
 struct AdmissionPolicyKind: StoredKind {
-    private let isMutating: Bool
-
-    init(isMutating: Bool) { self.isMutating = isMutating }
+    let isMutating: Bool
 
     var isNamespaced: Bool { false }
     func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }

@@ -4,9 +4,7 @@ import Objects
 
 struct PolicyBindingKind: StoredKind {
     private static let actions = ["Audit", "Deny", "Warn"]
-    private let isMutating: Bool
-
-    init(isMutating: Bool) { self.isMutating = isMutating }
+    let isMutating: Bool
 
     var isNamespaced: Bool { false }
     func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }

@@ -20,9 +20,7 @@ struct WebhookConfigurationKind: StoredKind {
     /// The AdmissionReview versions that the server can send.
     private static let versions = ["v1", "v1beta1"]
     private static let selectors = ["namespaceSelector", "objectSelector"]
-    private let isMutating: Bool
-
-    init(isMutating: Bool) { self.isMutating = isMutating }
+    let isMutating: Bool
 
     var isNamespaced: Bool { false }
     func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct CronJobKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     /// The maximum length of a CronJob's name. A Job's name is limited to 63 characters, and the controller appends up

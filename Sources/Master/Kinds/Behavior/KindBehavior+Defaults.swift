@@ -124,28 +124,11 @@ extension StoredKind {
 
 /// A kind without behaviour of its own.
 struct PlainKind: StoredKind {
-    var nameRule: NameRule
-    var isNamespaced: Bool
-    var hasStatus: Bool
-    var hasGeneration: Bool
-    var createsOnUpdate: Bool
-
-    init(
-        nameRule: NameRule = .subdomain, isNamespaced: Bool = true, hasStatus: Bool = false,
-        hasGeneration: Bool = false,
-        createsOnUpdate: Bool = false
-    ) {
-        self.nameRule = nameRule
-        self.isNamespaced = isNamespaced
-        self.hasStatus = hasStatus
-        self.hasGeneration = hasGeneration
-        self.createsOnUpdate = createsOnUpdate
-    }
+    let isNamespaced: Bool
 }
 
 /// A kind without an entry in the table: its scope is taken from the request.
 struct UnknownKind: KindBehavior {
-    init() {}
     private func plainKind(_ write: WriteRequest) -> PlainKind {
         PlainKind(isNamespaced: !write.attributes.namespace.isEmpty)
     }

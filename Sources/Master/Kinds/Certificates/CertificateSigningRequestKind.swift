@@ -5,7 +5,6 @@ import NetPKI
 import Objects
 
 struct CertificateSigningRequestKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var nameRule: NameRule { .pathSegment }

@@ -5,7 +5,6 @@ import NetPKI
 import Objects
 
 struct PodCertificateRequestKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
     static let requestBytesMax = 10 * 1024

@@ -4,7 +4,6 @@ import API
 import NetPKI
 
 struct TrustBundleKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     /// The general name rule is lenient, because the name of a signer's bundle contains colons. `validateNames` applies
     /// the exact rule.

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct APIServiceKind: StoredKind {
-    init() {}
     var nameRule: NameRule { .pathSegment }
     var isNamespaced: Bool { false }
     func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }

@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct ResourceClaimKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
     /// The maximum length of `status.reservedFor`.
@@ -46,7 +45,6 @@ struct ResourceClaimKind: StoredKind {
 }
 
 struct ResourceClaimTemplateKind: StoredKind {
-    init() {}
     var deleteReturnsObject: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {
@@ -61,7 +59,6 @@ struct ResourceClaimTemplateKind: StoredKind {
 }
 
 struct DeviceClassKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }

@@ -4,7 +4,6 @@ import CEL
 import Objects
 
 struct ResourceSliceKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }

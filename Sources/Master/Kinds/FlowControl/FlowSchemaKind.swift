@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct FlowSchemaKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }

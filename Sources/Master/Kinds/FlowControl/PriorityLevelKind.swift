@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct PriorityLevelKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }

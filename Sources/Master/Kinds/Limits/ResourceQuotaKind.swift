@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct ResourceQuotaKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
 

@@ -46,7 +46,6 @@ package struct ServiceCIDRKind: StoredKind {
 }
 
 struct IPAddressKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var nameRule: NameRule { .address }
 

@@ -2,7 +2,6 @@
 import API
 
 struct IngressClassKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasGeneration: Bool { true }
     static let controllerBytesMax = 250

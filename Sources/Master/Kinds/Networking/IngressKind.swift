@@ -5,7 +5,6 @@ import KVCore
 import Objects
 
 struct IngressKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     private static let classAnnotation = "kubernetes.io/ingress.class"

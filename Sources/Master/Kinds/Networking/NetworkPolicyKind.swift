@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct NetworkPolicyKind: StoredKind {
-    init() {}
     var hasGeneration: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {

@@ -5,7 +5,6 @@ import KVCore
 import Objects
 
 struct PodKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }

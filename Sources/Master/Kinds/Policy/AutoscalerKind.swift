@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct AutoscalerKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
 
     func prepareNewObject(_ write: inout WriteRequest) {

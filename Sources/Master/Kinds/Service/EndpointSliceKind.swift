@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct EndpointSliceKind: StoredKind {
-    init() {}
     var hasGeneration: Bool { true }
     private static let endpointsMax = 1000, portsMax = 20000, addressesMax = 100, hintsMax = 8
     private static let builtInControllers: Set<String> = [

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct EndpointsKind: StoredKind {
-    init() {}
     var createsOnUpdate: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {

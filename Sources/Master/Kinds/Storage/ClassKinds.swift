@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct StorageClassKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var deleteReturnsObject: Bool { true }
 
@@ -66,7 +65,6 @@ struct StorageClassKind: StoredKind {
 }
 
 struct VolumeAttributesClassKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var deleteReturnsObject: Bool { true }
 

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct CSIDriverKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var deleteReturnsObject: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
@@ -83,7 +82,6 @@ struct CSIDriverKind: StoredKind {
 }
 
 struct CSINodeKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var deleteReturnsObject: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
@@ -127,7 +125,6 @@ struct CSINodeKind: StoredKind {
 }
 
 struct CSIStorageCapacityKind: StoredKind {
-    init() {}
     var allowsUnconditionalUpdate: Bool { false }
 
     func check(_ object: JSON, _ issues: inout Issues) {
@@ -163,7 +160,6 @@ struct CSIStorageCapacityKind: StoredKind {
 }
 
 struct VolumeAttachmentKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }

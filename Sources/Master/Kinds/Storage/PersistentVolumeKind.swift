@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct PersistentVolumeKind: StoredKind {
-    init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct DaemonSetKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     /// The annotation that counts the changes of the pod template.
@@ -92,7 +91,6 @@ struct DaemonSetKind: StoredKind {
 }
 
 struct ControllerRevisionKind: StoredKind {
-    init() {}
     func check(_ object: JSON, _ issues: inout Issues) {
         issues.nonNegative("revision", object["revision"])
         if !object.has("data") {

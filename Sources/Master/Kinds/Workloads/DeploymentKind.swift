@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct DeploymentKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
 

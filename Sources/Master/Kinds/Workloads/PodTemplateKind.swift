@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct PodTemplateKind: StoredKind {
-    init() {}
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }
 

@@ -3,7 +3,6 @@ import API
 import Objects
 
 struct ReplicaSetKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     /// The status counters that must not be negative.
@@ -47,7 +46,6 @@ struct ReplicaSetKind: StoredKind {
 }
 
 struct ReplicationControllerKind: StoredKind {
-    init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     var defaultPropagation: String { "Orphan" }

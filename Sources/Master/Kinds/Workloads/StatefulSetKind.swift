@@ -4,7 +4,6 @@ import API
 import Objects
 
 struct StatefulSetKind: StoredKind {
-    init() {}
     var nameRule: NameRule { .label }
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
