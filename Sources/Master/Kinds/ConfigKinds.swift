@@ -31,12 +31,7 @@ struct ConfigMapKind: StoredKind {
 }
 
 struct SecretKind: StoredKind {
-    func prepareForCreate(_ write: inout WriteRequest) {
-        mergeStringData(&write.object)
-        for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
-            write.object.setValue(nil, at: ["metadata", field])
-        }
-    }
+    func prepareNewObject(_ write: inout WriteRequest) { mergeStringData(&write.object) }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         mergeStringData(&write.object)

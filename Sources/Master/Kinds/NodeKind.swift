@@ -131,11 +131,7 @@ struct NodeKind: StoredKind {
             if !problems.isEmpty {
                 issues.invalid(path[i]["value"], .string(value), problems.joined(separator: ";"))
             }
-            if effect.isEmpty {
-                issues.required(path[i]["effect"])
-            } else {
-                issues.oneOf(path[i]["effect"], .string(effect), ["NoSchedule", "PreferNoSchedule", "NoExecute"])
-            }
+            issues.requireOneOf(taint, "effect", ["NoSchedule", "PreferNoSchedule", "NoExecute"], at: path[i])
             if !seen.insert("\(key)/\(effect)").inserted {
                 let printedTaint = taint.printed(
                     ["key", "value", "effect", "timeAdded"], stringFields: ["key", "value", "effect"])

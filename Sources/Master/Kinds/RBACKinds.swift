@@ -79,13 +79,7 @@ struct RoleBindingKind: StoredKind {
         if group != Self.group { issues.unsupported(path["apiGroup"], .string(group), [Self.group]) }
         let kinds = isNamespaced ? ["Role", "ClusterRole"] : ["ClusterRole"]
         if !kinds.contains(reference.kind) { issues.unsupported(path["kind"], .string(reference.kind), kinds) }
-        let name = reference["name"]?.string ?? ""
-        if name.isEmpty {
-            issues.required(path["name"])
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(path["name"], .string(name), Names.pathSegment(name))
-        }
+        issues.requireName(path["name"], reference["name"]?.string ?? "", Names.pathSegment)
         for (i, subject) in (object["subjects"]?.elements ?? []).enumerated() {
             validateSubject(subject, at: FieldPath("subjects")[i], &issues)
         }

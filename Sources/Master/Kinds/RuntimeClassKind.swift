@@ -8,13 +8,7 @@ struct RuntimeClassKind: StoredKind {
     var allowsUnconditionalUpdate: Bool { false }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        let handler = object[text: "handler"]
-        if handler.isEmpty {
-            issues.required("handler")
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid("handler", .string(handler), Names.label(handler))
-        }
+        issues.requireName("handler", object[text: "handler"], Names.label)
         if let overhead = object["overhead", "podFixed"], !overhead.isNull {
             // The overhead follows the rules for a container's limits.
             ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: "overhead", &issues)

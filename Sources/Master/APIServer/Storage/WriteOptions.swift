@@ -1,6 +1,7 @@
 // Parses and validates the query parameters of every write: `dryRun`, `fieldManager` and `fieldValidation`. Errors
 // match kube-apiserver's. No I/O.
 import API
+import Kinds
 import Objects
 
 struct WriteOptions {
@@ -41,7 +42,7 @@ struct WriteOptions {
         var causes: [StatusCause] = []
         var offset = 0
         for scalar in value.unicodeScalars {
-            if !Self.isPrintable(scalar) {
+            if !scalar.isPrintable {
                 let digits = String(scalar.value, radix: 16, uppercase: true)
                 let name = "U+" + String(repeating: "0", count: max(0, 4 - digits.count)) + digits
                 let message = "Invalid value: \(Go.quote(value)): invalid character \(name) (at position \(offset))"
@@ -51,14 +52,6 @@ struct WriteOptions {
         }
         if causes.isEmpty { return value }
         throw Status.invalid(kind, "", causes)
-    }
-
-    private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
-        case .spaceSeparator: scalar == " "
-        default: true
-        }
     }
 
     func missingManagerError() -> StatusError {

@@ -15,13 +15,7 @@ struct PolicyBindingKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
-        let policy = spec[text: "policyName"]
-        if policy.isEmpty {
-            issues.required(path["policyName"])
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(path["policyName"], .string(policy), Names.dnsSubdomain(policy))
-        }
+        issues.requireName(path["policyName"], spec[text: "policyName"], Names.dnsSubdomain)
         if spec.has("paramRef") { validateParamRef(spec["paramRef"] ?? [:], at: path["paramRef"], &issues) }
         if spec.has("matchResources") {
             AdmissionRuleValidation.validateMatchResources(

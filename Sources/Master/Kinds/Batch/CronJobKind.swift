@@ -3,23 +3,17 @@ import API
 import Objects
 
 struct CronJobKind: StoredKind {
+    private let podSpec: [String] = ["spec", "jobTemplate", "spec", "template", "spec"]
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     /// The maximum length of a CronJob's name. A Job's name is limited to 63 characters, and the controller appends up
     /// to 11.
     private static let nameBytesMax = 52
 
-    func prepareNewObject(_ write: inout WriteRequest) { dropGatedFields(&write.object, old: nil) }
+    func prepareNewObject(_ write: inout WriteRequest) { GatedFields.drop(&write.object, at: podSpec, old: nil) }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        dropGatedFields(&write.object, old: old)
-    }
-
-    private func dropGatedFields(_ object: inout JSON, old: JSON?) {
-        let path = ["spec", "jobTemplate", "spec", "template", "spec"]
-        guard var spec = object.value(at: path) else { return }
-        GatedFields.drop(&spec, old: old?.value(at: path))
-        object.setValue(spec, at: path)
+        GatedFields.drop(&write.object, at: podSpec, old: old)
     }
 
     func warnings(_ write: WriteRequest) -> [String] {

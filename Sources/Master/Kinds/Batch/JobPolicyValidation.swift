@@ -185,12 +185,3 @@ enum JobIndexText {
         return .success(first...last)
     }
 }
-
-extension Issues {
-    /// Reports an invalid field without its value, which is too large to show.
-    mutating func invalidWithoutValue(_ path: FieldPath, _ detail: String) {
-        add([
-            FieldError(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)
-        ])
-    }
-}

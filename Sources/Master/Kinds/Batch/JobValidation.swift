@@ -73,23 +73,7 @@ struct JobValidation {
     private func validateManagedBy(_ issues: inout Issues) {
         let text = spec[text: "managedBy"]
         let path = path["managedBy"]
-        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        if text.isEmpty {
-            issues.required(path)
-        } else if parts.count != 2 || parts.contains("") {
-            issues.invalid(path, .string(text), "must be a domain-prefixed path (such as \"acme.io/foo\")")
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(path, .string(parts[0]), Names.dnsSubdomain(parts[0]))
-            let allowed = Set("/%!$&'()*+,;=:@-._~".utf8)
-            let isValidPath = parts[1].utf8.allSatisfy { byte in
-                Names.isDigit(byte) || Names.isLetter(byte) || allowed.contains(byte)
-            }
-            if !isValidPath {
-                let format = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+"
-                issues.invalid(path, .string(parts[1]), "Invalid path (regex used for validation is '\(format)')")
-            }
-        }
+        issues.requireDomainPrefixedPath(path, text, alsoAllowing: "@")
         if text.utf8.count > Self.managedByBytesMax { issues.tooLong(path, bytesMax: Self.managedByBytesMax) }
     }
 

@@ -63,8 +63,8 @@ struct PodCertificateRequestKind: StoredKind {
         do throws(PKIError) {
             Self.validateKeyType(try CertificateRequest(der: bytes).key, at: path, &issues)
         } catch {
-            if case .badSignature = error { return issues.invalid(path, "invalid signature") }
-            issues.invalid(path, "must be a valid PKCS#10 CSR")
+            if case .badSignature = error { return issues.invalidWithoutValue(path, "invalid signature") }
+            issues.invalidWithoutValue(path, "must be a valid PKCS#10 CSR")
         }
     }
 
@@ -76,9 +76,9 @@ struct PodCertificateRequestKind: StoredKind {
             let key = try SubjectKey(der: bytes)
             Self.validateKeyType(key, at: path["pkixPublicKey"], &issues)
             if issues.isEmpty && !key.signed(uid, signature) {
-                issues.invalid(path["proofOfPossession"], "could not verify proof-of-possession signature")
+                issues.invalidWithoutValue(path["proofOfPossession"], "could not verify proof-of-possession signature")
             }
-        } catch { issues.invalid(path["pkixPublicKey"], "must be a valid PKIX-serialized public key") }
+        } catch { issues.invalidWithoutValue(path["pkixPublicKey"], "must be a valid PKIX-serialized public key") }
     }
 
     private static func validateKeyType(_ key: SubjectKey, at path: FieldPath, _ issues: inout Issues) {
@@ -87,7 +87,7 @@ struct PodCertificateRequestKind: StoredKind {
         case .rsa(let bits):
             issues.invalid(path, .string("\(bits)-bit modulus"), "RSA keys must have modulus size 3072 or 4096")
         case .other:
-            issues.invalid(path, "unknown public key type; supported types are Ed25519, ECDSA, and RSA")
+            issues.invalidWithoutValue(path, "unknown public key type; supported types are Ed25519, ECDSA, and RSA")
         }
     }
 
@@ -126,7 +126,7 @@ struct PodCertificateStatusValidation {
         let (status, oldStatus) = (new["status"] ?? [:], old["status"] ?? [:])
         if Self.terminalConditionType(old) != nil {
             if status != oldStatus {
-                issues.invalid("status", "immutable after PodCertificateRequest is issued, denied, or failed")
+                issues.invalidWithoutValue("status", "immutable after PodCertificateRequest is issued, denied, or failed")
             }
             return
         }
@@ -135,14 +135,14 @@ struct PodCertificateStatusValidation {
         case nil:
             if status != oldStatus {
                 let detail = #"status is immutable unless transitioning to "Issued", "Denied", or "Failed""#
-                issues.invalid("status", detail)
+                issues.invalidWithoutValue("status", detail)
             }
         default:
             let otherFields = (status.object?.members ?? []).filter { $0.key != "conditions" && !$0.value.isNull }
             if !otherFields.isEmpty {
                 let detail =
                     "non-condition status fields must be empty when denying or failing the PodCertificateRequest"
-                issues.invalid("status", detail)
+                issues.invalidWithoutValue("status", detail)
             }
         }
     }
@@ -255,12 +255,5 @@ struct PodCertificateStatusValidation {
         if beginRefreshAt > notAfter - 600 {
             reportInvalid("beginRefreshAt", "must be at least 10 minutes before status.notAfter")
         }
-    }
-}
-
-extension Issues {
-    /// Reports an invalid field without showing its value.
-    mutating func invalid(_ path: FieldPath, _ detail: String) {
-        add([StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)])
     }
 }

@@ -109,19 +109,11 @@ struct DefinitionCheck {
         }
         if text.isEmpty { issues.invalid(path, .string(text), "must not be an empty string") }
         if text.utf8.count > 256 { issues.invalid(path, .string(text), "must be <= 256 characters long") }
-        if let index = text.unicodeScalars.firstIndex(where: { !Self.isPrintable($0) }) {
+        if let index = text.unicodeScalars.firstIndex(where: { !$0.isPrintable }) {
             let offset = text.utf8.distance(from: text.utf8.startIndex, to: index)
             issues.invalid(
                 path, .string(text),
                 "must only contain printable UTF-8 characters; non-printable character found at index \(offset)")
-        }
-    }
-
-    private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
-        case .spaceSeparator: scalar == " "
-        default: true
         }
     }
 

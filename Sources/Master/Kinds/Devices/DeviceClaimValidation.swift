@@ -75,12 +75,7 @@ struct DeviceClaimValidation {
 
     /// Checks the `exactly` of a request, or one element of its `firstAvailable`.
     private func validateDeviceRequest(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let name = request[text: "deviceClassName"]
-        if name.isEmpty {
-            issues.required(path["deviceClassName"])
-        } else {
-            issues.invalid(path["deviceClassName"], .string(name), Names.dnsSubdomain(name))
-        }
+        issues.requireName(path["deviceClassName"], request[text: "deviceClassName"], Names.dnsSubdomain)
         Self.validateSelectors(request[list: "selectors"], at: path["selectors"], &issues)
         let count = request["count"]?.int ?? 0
         switch request[text: "allocationMode"] {

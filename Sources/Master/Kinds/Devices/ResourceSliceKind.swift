@@ -98,13 +98,7 @@ struct ResourceSliceKind: StoredKind {
 
     /// Checks a set of counters, or a device's use of one.
     private func validateCounters(_ set: JSON, named field: String, at path: FieldPath, _ issues: inout Issues) {
-        let name: String = set[text: field]
-        // `invalid` adds one error per problem in the list, so none for a valid value.
-        if name.isEmpty {
-            issues.required(path[field])
-        } else {
-            issues.invalid(path[field], set[field], Names.label(name))
-        }
+        issues.requireName(path[field], set[text: field], Names.label)
         let names: [String] = set["counters"]?.object?.keys ?? []
         if names.isEmpty { issues.required(path["counters"]) }
         if names.count > Self.countersMax {

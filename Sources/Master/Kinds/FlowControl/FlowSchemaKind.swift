@@ -27,12 +27,7 @@ struct FlowSchemaKind: StoredKind {
         }
         let level = spec["priorityLevelConfiguration", "name"]?.string ?? ""
         let levelPath = path["priorityLevelConfiguration"]["name"]
-        if level.isEmpty {
-            issues.required(levelPath, "must reference a priority level")
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(levelPath, .string(level), Names.dnsSubdomain(level))
-        }
+        issues.requireName(levelPath, level, Names.dnsSubdomain, missing: "must reference a priority level")
         for (i, rule) in spec[list: "rules"].enumerated() { validateRule(rule, at: path["rules"][i], &issues) }
         FlowDefaults.validateMandatorySpec(object, &issues)
     }
@@ -154,11 +149,7 @@ enum FlowSubject {
         guard field == "serviceAccount" else { return }
         if !name.isEmpty && name != "*" { issues.invalid(path["name"], .string(name), Names.dnsSubdomain(name)) }
         let namespace = value[text: "namespace"]
-        if namespace.isEmpty {
-            issues.required(path["namespace"], "must specify namespace for service account")
-        } else {
-            issues.invalid(path["namespace"], .string(namespace), Names.label(namespace))
-        }
+        issues.requireName(path["namespace"], namespace, Names.label, missing: "must specify namespace for service account")
     }
 }
 

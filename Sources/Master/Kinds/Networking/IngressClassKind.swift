@@ -12,30 +12,9 @@ struct IngressClassKind: StoredKind {
         if controller.utf8.count > Self.controllerBytesMax {
             issues.tooLong(path, bytesMax: Self.controllerBytesMax)
         }
-        Self.validateDomainPrefixedPath(controller, at: path, &issues)
+        issues.requireDomainPrefixedPath(path, controller)
         if let parameters = object["spec", "parameters"], !parameters.isNull {
             Self.validateParameters(parameters, at: "spec.parameters", &issues)
-        }
-    }
-
-    /// Checks a domain-prefixed path such as `example.com/name`.
-    private static func validateDomainPrefixedPath(_ text: String, at path: FieldPath, _ issues: inout Issues) {
-        if text.isEmpty { return issues.required(path) }
-        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        guard parts.count == 2, !parts[0].isEmpty, !parts[1].isEmpty else {
-            return issues.invalid(
-                path, .string(text), "must be a domain-prefixed path (such as \"acme.io/foo\")")
-        }
-        // `invalid` adds one error per problem in the list, so none for a valid value.
-        issues.invalid(path, .string(parts[0]), Names.dnsSubdomain(parts[0]))
-        let isValidPath = parts[1].utf8.allSatisfy { byte in
-            Names.isDigit(byte) || Names.isLetter(byte)
-                || "/-._~%!$&'()*+,;=:".utf8.contains(byte)
-        }
-        if !isValidPath {
-            issues.invalid(
-                path, .string(parts[1]),
-                "Invalid path (regex used for validation is '[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')")
         }
     }
 

@@ -144,11 +144,7 @@ enum IngressBackend {
 
     private static func validateService(_ service: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = service[text: "name"]
-        if name.isEmpty {
-            issues.required(path["service"]["name"])
-        } else {
-            issues.invalid(path["service"]["name"], .string(name), Names.label(name))
-        }
+        issues.requireName(path["service"]["name"], name, Names.label)
         let portName = service["port", "name"]?.string ?? ""
         let number = service["port", "number"]?.int ?? 0
         let port = path["service"]["port"]
@@ -166,12 +162,7 @@ enum IngressBackend {
             issues.invalid(path["apiGroup"], .string(group), Names.dnsSubdomain(group))
         }
         for field in ["kind", "name"] {
-            let text = reference[text: field]
-            if text.isEmpty {
-                issues.required(path[field])
-            } else {
-                issues.invalid(path[field], .string(text), Names.pathSegment(text))
-            }
+            issues.requireName(path[field], reference[text: field], Names.pathSegment)
         }
     }
 }

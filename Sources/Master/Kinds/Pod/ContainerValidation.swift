@@ -83,13 +83,7 @@ package struct ContainerValidation {
 
     /// Checks that apply to every container of a pod.
     private func validateCommonFields(_ container: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let name = container[text: "name"]
-        if name.isEmpty {
-            issues.required(path["name"])
-        } else {
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(path["name"], .string(name), Names.label(name))
-        }
+        issues.requireName(path["name"], container[text: "name"], Names.label)
         issues.requireString(container, "image", at: path)
         issues.requireOneOf(container, "terminationMessagePolicy", ["File", "FallbackToLogsOnError"], at: path)
         validatePorts(container["ports"], at: path["ports"], &issues)

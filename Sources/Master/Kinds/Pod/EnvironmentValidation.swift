@@ -7,13 +7,7 @@ enum EnvironmentValidation {
     static func check(_ container: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (i, variable) in container[list: "env"].enumerated() {
             let variablePath = path["env"][i]
-            let name = variable[text: "name"]
-            if name.isEmpty {
-                issues.required(variablePath["name"])
-            } else {
-                // `invalid` adds one error per problem in the list, so none for a valid value.
-                issues.invalid(variablePath["name"], .string(name), Names.environmentVariable(name))
-            }
+            issues.requireName(variablePath["name"], variable[text: "name"], Names.environmentVariable)
             guard let source = variable["valueFrom"], !source.isNull else { continue }
             validateValueFrom(
                 source, hasValue: !variable[text: "value"].isEmpty, at: variablePath["valueFrom"], &issues)
@@ -53,23 +47,13 @@ enum EnvironmentValidation {
     private static func validateKeyRef(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = reference[text: "name"]
         issues.invalid(path["name"], .string(name), Names.dnsSubdomain(name))
-        let key = reference[text: "key"]
-        if key.isEmpty {
-            issues.required(path["key"])
-        } else {
-            issues.invalid(path["key"], .string(key), Names.configMapKey(key))
-        }
+        issues.requireName(path["key"], reference[text: "key"], Names.configMapKey)
     }
 
     /// Checks a `fileKeyRef`, which reads a variable from a file in a volume.
     private static func validateFileKeyRef(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (field, rule) in [("key", Names.environmentVariable), ("volumeName", Names.label)] {
-            let text = reference[text: field]
-            if text.isEmpty {
-                issues.required(path[field])
-            } else {
-                issues.invalid(path[field], .string(text), rule(text))
-            }
+            issues.requireName(path[field], reference[text: field], rule)
         }
         let file = reference[text: "path"]
         if file.isEmpty { issues.required(path["path"]) } else { issues.validateNoBacksteps(path["path"], file) }

@@ -34,11 +34,13 @@ enum GatedFields {
 
     /// Drops the gated fields from the pod template of a workload.
     static func dropFromTemplate(_ object: inout JSON, old: JSON?) {
-        guard object["spec", "template", "spec"] != nil else { return }
-        object.modify("spec") { spec in
-            spec.modify("template") { template in
-                template.modify("spec") { drop(&$0, old: old?["spec", "template", "spec"]) }
-            }
-        }
+        drop(&object, at: ["spec", "template", "spec"], old: old)
+    }
+
+    /// Drops the gated fields from the pod spec at `path`, if there is one.
+    static func drop(_ object: inout JSON, at path: [String], old: JSON?) {
+        guard var spec = object.value(at: path) else { return }
+        drop(&spec, old: old?.value(at: path))
+        object.setValue(spec, at: path)
     }
 }

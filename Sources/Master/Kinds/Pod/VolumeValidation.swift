@@ -25,11 +25,7 @@ struct VolumeValidation {
             var volumeIssues = Issues()
             validateExactlyOneSource(volume, at: path[i], &volumeIssues)
             let name = volume[text: "name"]
-            if name.isEmpty {
-                volumeIssues.required(path[i]["name"])
-            } else {
-                volumeIssues.invalid(path[i]["name"], .string(name), Names.label(name))
-            }
+            volumeIssues.requireName(path[i]["name"], name, Names.label)
             if validVolumes[name] != nil { volumeIssues.duplicate(path[i]["name"], .string(name)) }
             if volumeIssues.isEmpty { validVolumes[name] = volume }
             issues.add(volumeIssues.list)
@@ -97,14 +93,7 @@ struct VolumeValidation {
     }
 
     private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let driver = value[text: "driver"]
-        if driver.isEmpty {
-            issues.required(path["driver"])
-        } else {
-            if driver.utf8.count > 63 { issues.tooLong(path["driver"], bytesMax: 63) }
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(path["driver"], .string(driver), Names.dnsSubdomain(driver.lowercased()))
-        }
+        DriverNames.check(value[text: "driver"], at: path["driver"], &issues)
         guard let secret = value["nodePublishSecretRef"], !secret.isNull else { return }
         let name = secret[text: "name"]
         if name.isEmpty {

@@ -76,13 +76,7 @@ enum AutoscalerValidation {
         _ reference: JSON, needsGroup: Bool, at path: FieldPath, _ issues: inout Issues
     ) {
         for field in ["kind", "name"] {
-            let text = reference[text: field]
-            if text.isEmpty {
-                issues.required(path[field])
-            } else {
-                // `invalid` adds one error per problem in the list, so none for a valid value.
-                issues.invalid(path[field], .string(text), Names.pathSegment(text))
-            }
+            issues.requireName(path[field], reference[text: field], Names.pathSegment)
         }
         let version = reference[text: "apiVersion"]
         let slashes = version.filter { $0 == "/" }.count

@@ -70,12 +70,7 @@ struct ServiceValidation {
             }
             let name = spec["externalName"]?.string ?? ""
             let text = name.hasSuffix(".") ? String(name.dropLast()) : name
-            if text.isEmpty {
-                issues.required("spec.externalName")
-            } else {
-                // `invalid` adds one error per problem in the list, so none for a valid value.
-                issues.invalid("spec.externalName", .string(text), Names.dnsSubdomain(text))
-            }
+            issues.requireName("spec.externalName", text, Names.dnsSubdomain)
         default: break
         }
     }
@@ -100,11 +95,7 @@ struct ServiceValidation {
             if problems.isEmpty && !names.insert(name).inserted { issues.duplicate(path["name"], .string(name)) }
         }
         issues.port(path["port"], port["port"])
-        if (port["protocol"]?.string ?? "").isEmpty {
-            issues.required(path["protocol"])
-        } else {
-            issues.oneOf(path["protocol"], port["protocol"], ["SCTP", "TCP", "UDP"])
-        }
+        issues.requireOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path)
         HandlerValidation.validatePortNumberOrName(port["targetPort"] ?? port["port"], at: path["targetPort"], &issues)
         if let appProtocol = port["appProtocol"]?.string {
             issues.invalid(path["appProtocol"], .string(appProtocol), Names.qualifiedName(appProtocol))
@@ -140,11 +131,7 @@ struct ServiceValidation {
 
     private func validateSessionAffinity(_ issues: inout Issues) {
         let affinity = spec["sessionAffinity"]?.string ?? ""
-        if affinity.isEmpty {
-            issues.required("spec.sessionAffinity")
-        } else {
-            issues.oneOf("spec.sessionAffinity", .string(affinity), ["ClientIP", "None"])
-        }
+        issues.requireOneOf(spec, "sessionAffinity", ["ClientIP", "None"], at: "spec")
         if affinity == "ClientIP" {
             let seconds = spec["sessionAffinityConfig", "clientIP", "timeoutSeconds"]?.int ?? 0
             if seconds <= 0 || seconds > 86400 {
@@ -209,12 +196,8 @@ struct ServiceValidation {
     /// Checks the source ranges, which may have spaces around them. As in upstream, the field path begins with a
     /// capital letter.
     private func validateSourceRanges(_ issues: inout Issues) {
-        func trimmed(_ text: String) -> String {
-            let front = text.drop(while: \.isWhitespace)
-            return String(front.reversed().drop(while: \.isWhitespace).reversed())
-        }
-        let ranges = (spec["loadBalancerSourceRanges"]?.elements ?? []).map { trimmed($0.string ?? "") }
-        let oldRanges = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map { trimmed($0.string ?? "") }
+        let ranges = (spec["loadBalancerSourceRanges"]?.elements ?? []).map { ($0.string ?? "").trimmedSpace }
+        let oldRanges = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map { ($0.string ?? "").trimmedSpace }
         let isWrongType = type != "LoadBalancer"
         if !ranges.isEmpty {
             let path: FieldPath = "spec.LoadBalancerSourceRanges"
@@ -225,8 +208,8 @@ struct ServiceValidation {
         } else if let list = service.annotations[Self.sourceRangesAnnotation] {
             let path = FieldPath("metadata.annotations").key(Self.sourceRangesAnnotation)
             if isWrongType { issues.forbidden(path, "may only be used when `type` is 'LoadBalancer'") }
-            guard old?.annotations[Self.sourceRangesAnnotation] != list, !trimmed(list).isEmpty else { return }
-            for range in list.split(separator: ",", omittingEmptySubsequences: false).map({ trimmed(String($0)) }) {
+            guard old?.annotations[Self.sourceRangesAnnotation] != list, !list.trimmedSpace.isEmpty else { return }
+            for range in list.split(separator: ",", omittingEmptySubsequences: false).map({ String($0).trimmedSpace }) {
                 issues.invalid(path, .string(range), AddressRules.rangeProblems(range))
             }
         }

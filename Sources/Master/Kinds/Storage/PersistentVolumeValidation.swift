@@ -168,11 +168,7 @@ struct PersistentVolumeValidation {
         if !isInline { issues.oneOf(path["volumeMode"], spec["volumeMode"], ["Block", "Filesystem"]) }
         guard let attributes = spec["volumeAttributesClassName"]?.string else { return }
         let classNamePath = path["volumeAttributesClassName"]
-        if attributes.isEmpty {
-            issues.required(classNamePath, "an empty string is disallowed")
-        } else {
-            issues.invalid(classNamePath, .string(attributes), Names.dnsSubdomain(attributes))
-        }
+        issues.requireName(classNamePath, attributes, Names.dnsSubdomain, missing: "an empty string is disallowed")
         if !spec.has("csi") {
             issues.required(path["csi"], "has to be specified when using volumeAttributesClassName")
         }

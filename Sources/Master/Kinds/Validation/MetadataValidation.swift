@@ -32,11 +32,7 @@ package enum Metadata {
     private static func validateNamespace(_ object: JSON, _ isNamespaced: Bool, _ issues: inout Issues) {
         let namespace = object.namespace
         if isNamespaced {
-            if namespace.isEmpty {
-                issues.required("metadata.namespace")
-            } else {
-                issues.invalid("metadata.namespace", .string(namespace), Names.label(namespace))
-            }
+            issues.requireName("metadata.namespace", namespace, Names.label)
         } else if !namespace.isEmpty {
             issues.forbidden("metadata.namespace", "not allowed on this type")
         }

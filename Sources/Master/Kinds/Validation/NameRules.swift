@@ -80,3 +80,41 @@ extension Base64 {
         return max(0, text.utf8.count / 4 * 3 - padding)
     }
 }
+
+extension Issues {
+    /// Requires a name, and reports each problem that `rule` finds in it. `missing` is the detail for an empty name.
+    mutating func requireName(_ path: FieldPath, _ name: String, _ rule: (String) -> [String], missing: String = "") {
+        if name.isEmpty { return required(path, missing) }
+        invalid(path, .string(name), rule(name))
+    }
+
+    /// Requires a domain-prefixed path such as `example.com/name`.
+    mutating func requireDomainPrefixedPath(_ path: FieldPath, _ text: String, alsoAllowing: String = "") {
+        if text.isEmpty { return required(path) }
+        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        guard parts.count == 2, !parts.contains("") else {
+            return invalid(path, .string(text), "must be a domain-prefixed path (such as \"acme.io/foo\")")
+        }
+        invalid(path, .string(parts[0]), Names.dnsSubdomain(parts[0]))
+        let signs = ("/-._~%!$&'()*+,;=:" + alsoAllowing).utf8
+        if parts[1].utf8.allSatisfy({ Names.isDigit($0) || Names.isLetter($0) || signs.contains($0) }) { return }
+        let format = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+"
+        invalid(path, .string(parts[1]), "Invalid path (regex used for validation is '\(format)')")
+    }
+
+    /// Reports an invalid field without its value, which is too large to show.
+    mutating func invalidWithoutValue(_ path: FieldPath, _ detail: String) {
+        add([StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)])
+    }
+}
+
+extension Unicode.Scalar {
+    /// As Go's `unicode.IsPrint`.
+    package var isPrintable: Bool {
+        switch properties.generalCategory {
+        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
+        case .spaceSeparator: self == " "
+        default: true
+        }
+    }
+}

@@ -3,19 +3,14 @@ import API
 import Objects
 
 struct PodTemplateKind: StoredKind {
+    private let podSpec: [String] = ["template", "spec"]
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }
 
-    func prepareNewObject(_ write: inout WriteRequest) { dropGatedFields(&write.object, old: nil) }
+    func prepareNewObject(_ write: inout WriteRequest) { GatedFields.drop(&write.object, at: podSpec, old: nil) }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        dropGatedFields(&write.object, old: old)
-    }
-
-    private func dropGatedFields(_ object: inout JSON, old: JSON?) {
-        guard var spec = object["template", "spec"] else { return }
-        GatedFields.drop(&spec, old: old?["template", "spec"])
-        object["template", "spec"] = spec
+        GatedFields.drop(&write.object, at: podSpec, old: old)
     }
 
     func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write, at: "template") }
