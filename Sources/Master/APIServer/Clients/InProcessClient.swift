@@ -26,12 +26,6 @@ package struct InProcessClient: ObjectClient {
         monitor?.report(LoopMonitor.Item(loop: "watch", key: scope.resource.groupResource), failure: "\(error)")
     }
 
-    package func fenced(by term: Term?) -> InProcessClient {
-        var client = self
-        client.fence = term
-        return client
-    }
-
     private func resource(_ name: GroupVersionResource) throws(StatusError) -> ResourceSchema {
         // Also accepts unserved versions of a custom resource, whose objects must still be found when the CRD is
         // deleted.

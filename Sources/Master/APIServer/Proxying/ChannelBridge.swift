@@ -3,6 +3,7 @@
 import API
 import NIOCore
 import NetHTTP
+import PodStreams
 import Synchronization
 
 enum ChannelBridge {
@@ -18,20 +19,17 @@ enum ChannelBridge {
     static let internalError = WebSocketConnection.internalError
 
     /// Joins a client's command session to the kubelet's.
-    /// `codec` encodes the channels as the client's subprotocol demands.
-    static func join(_ client: WebSocketConnection, _ codec: ChannelCodec, _ kubelet: WebSocketConnection) {
+    static func join(_ channels: ChannelSocket, _ kubelet: WebSocketConnection) {
+        let client = channels.socket
         client.onClose { _ in kubelet.close() }
         kubelet.onClose { code in client.close(code: code == abnormalClosure ? internalError : code) }
-        // A subprotocol name without `base64.` selects binary messages, which the kubelet uses.
-        let binary = ChannelCodec("")
-        client.onMessage { message, _ in
-            guard let (channel, bytes) = codec.decode(message) else { return }
-            binary.send(bytes, on: channel, to: kubelet)
+        let kubeletChannels = ChannelSocket(socket: kubelet, isText: false)
+        channels.onMessage { channel, bytes in
+            kubeletChannels.send(bytes, on: channel)
             pause(client, whileFull: kubelet)
         }
-        kubelet.onMessage { message, _ in
-            guard let (channel, bytes) = binary.decode(message) else { return }
-            codec.send(bytes, on: channel, to: client)
+        kubeletChannels.onMessage { channel, bytes in
+            channels.send(bytes, on: channel)
             pause(kubelet, whileFull: client)
         }
     }
@@ -59,9 +57,8 @@ enum ChannelBridge {
     }
 
     /// Joins a client's channels, two for each port (data, errors), to streams of the kubelet's session.
-    static func forward(
-        _ client: WebSocketConnection, _ codec: ChannelCodec, _ ports: [UInt16], _ kubelet: SPDYSession
-    ) {
+    static func forward(_ channels: ChannelSocket, _ ports: [UInt16], _ kubelet: SPDYSession) {
+        let client = channels.socket
         client.onClose { _ in kubelet.close() }
         kubelet.onClose { client.close() }
         var streams: [SPDYStream] = []
@@ -71,7 +68,7 @@ enum ChannelBridge {
             var number = ByteBuffer()
             number.writeInteger(port, endianness: .little)
             for offset in 0...1 {
-                codec.send(number, on: UInt8(2 * index + offset), to: client)
+                channels.send(number, on: UInt8(2 * index + offset))
             }
             let streamHeaders = [("port", "\(port)"), ("requestid", "\(index)")]
             guard let errors = kubelet.open([("streamtype", "error")] + streamHeaders),
@@ -79,17 +76,15 @@ enum ChannelBridge {
             else { return client.close(code: internalError) }
             // Only the kubelet writes to the error stream.
             errors.finishSending()
-            relay(errors, to: client, codec, UInt8(2 * index + 1), kubelet)
-            relay(data, to: client, codec, UInt8(2 * index), kubelet)
+            relay(errors, to: channels, UInt8(2 * index + 1), kubelet)
+            relay(data, to: channels, UInt8(2 * index), kubelet)
             errors.onEnd { openStreams.decrement() }
             data.onEnd { if data.isCut { client.close(code: internalError) } else { openStreams.decrement() } }
             streams.append(data)
         }
         let dataStreams = streams
-        client.onMessage { message, _ in
-            guard let (channel, bytes) = codec.decode(message), channel % 2 == 0, channel / 2 < dataStreams.count,
-                bytes.readableBytes > 0
-            else { return }
+        channels.onMessage { channel, bytes in
+            guard channel % 2 == 0, channel / 2 < dataStreams.count, bytes.readableBytes > 0 else { return }
             dataStreams[Int(channel / 2)].send(bytes)
             guard !kubelet.isWritable else { return }
             client.pauseReading()
@@ -97,15 +92,12 @@ enum ChannelBridge {
         }
     }
 
-    private static func relay(
-        _ stream: SPDYStream, to client: WebSocketConnection, _ codec: ChannelCodec, _ channel: UInt8,
-        _ kubelet: SPDYSession
-    ) {
+    private static func relay(_ stream: SPDYStream, to client: ChannelSocket, _ channel: UInt8, _ kubelet: SPDYSession) {
         stream.onReceive { bytes in
-            codec.send(bytes, on: channel, to: client)
-            guard !client.isWritable else { return }
+            client.send(bytes, on: channel)
+            guard !client.socket.isWritable else { return }
             kubelet.pauseReading()
-            client.onWritable { kubelet.resumeReading() }
+            client.socket.onWritable { kubelet.resumeReading() }
         }
     }
 }

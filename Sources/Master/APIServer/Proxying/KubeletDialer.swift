@@ -104,16 +104,7 @@ struct KubeletDialer: Sendable {
         }
         let protocols = WebSocketProtocols(exchange.request).offered
         if !protocols.isEmpty { headers.append(("sec-websocket-protocol", protocols.joined(separator: ", "))) }
-        var request = HTTPClientRequest(
-            method: exchange.request.method, endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30)
-        )
-        request.http1Only = true
-        let response: HTTPUpgradeResponse
-        do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
-        guard let kubelet = response.connection else {
-            throw Status.failure(
-                Status.reason(of: response.status), String(buffer: response.body), code: response.status)
-        }
+        let (kubelet, response) = try await upgrade(exchange.request.method, endpoint, target, headers)
         let responseHeaderNames = [
             "upgrade", "connection", "sec-websocket-accept", "sec-websocket-protocol", "x-stream-protocol-version"
         ]
@@ -148,7 +139,7 @@ struct KubeletDialer: Sendable {
         exchange.response.acceptWebSocket(subprotocol) {
             kubelet.close()
         } then: { client in
-            ChannelBridge.join(client, ChannelCodec(subprotocol), kubelet)
+            ChannelBridge.join(ChannelSocket(socket: client, isText: subprotocol.contains("base64.")), kubelet)
         }
     }
 
@@ -163,7 +154,7 @@ struct KubeletDialer: Sendable {
         exchange.response.acceptWebSocket(subprotocol) {
             session.close()
         } then: { client in
-            ChannelBridge.forward(client, ChannelCodec(subprotocol), ports, session)
+            ChannelBridge.forward(ChannelSocket(socket: client, isText: subprotocol.contains("base64.")), ports, session)
         }
     }
 
@@ -202,8 +193,14 @@ struct KubeletDialer: Sendable {
         let headers: [(String, String)] = [
             ("connection", "Upgrade"), ("upgrade", "SPDY/3.1"), ("x-stream-protocol-version", version)
         ]
+        return try await upgrade("POST", endpoint, target, headers).kubelet
+    }
+
+    private func upgrade(
+        _ method: String, _ endpoint: HTTPEndpoint, _ target: String, _ headers: [(String, String)]
+    ) async throws(StatusError) -> (kubelet: RawConnection, response: HTTPUpgradeResponse) {
         var request: HTTPClientRequest = HTTPClientRequest(
-            method: "POST", endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30))
+            method: method, endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30))
         request.http1Only = true
         let response: HTTPUpgradeResponse
         do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
@@ -211,7 +208,7 @@ struct KubeletDialer: Sendable {
             throw Status.failure(
                 Status.reason(of: response.status), String(buffer: response.body), code: response.status)
         }
-        return raw
+        return (raw, response)
     }
 
     private func openSession(

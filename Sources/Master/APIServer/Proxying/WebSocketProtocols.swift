@@ -1,7 +1,6 @@
 // The subprotocols that a WebSocket request offers. Browsers cannot set headers and send their bearer token as a
 // subprotocol. The token must never reach a kubelet, nor be the chosen subprotocol of the answer. No I/O.
 import API
-import NIOCore
 import NetHTTP
 
 struct WebSocketProtocols: Sendable {
@@ -38,34 +37,5 @@ struct WebSocketProtocols: Sendable {
     /// The first offered subprotocol that is in `supported`; "" for a client that offers none.
     func choose(_ supported: [String]) -> String? {
         offered.isEmpty ? (supported.contains("") ? "" : nil) : offered.first { supported.contains($0) }
-    }
-}
-
-/// Encodes the bytes of several channels into the messages of one WebSocket: the channel's number, then the bytes,
-/// either unchanged or as text (a digit, then base64).
-struct ChannelCodec: Sendable {
-    let isText: Bool
-
-    init(_ name: String) { isText = name.contains("base64.") }
-
-    /// Splits a message into its channel and data; nil if it is invalid.
-    func decode(_ message: ByteBuffer) -> (channel: UInt8, bytes: ByteBuffer)? {
-        var rest = message
-        guard let first: UInt8 = rest.readInteger() else { return nil }
-        if !isText { return (first, rest) }
-        guard first >= UInt8(ascii: "0"), let bytes = Base64.bytes(String(buffer: rest)) else { return nil }
-        return (first - UInt8(ascii: "0"), ByteBuffer(bytes: bytes))
-    }
-
-    func send(_ bytes: ByteBuffer, on channel: UInt8, to socket: WebSocketConnection) {
-        if isText {
-            let digit = Character(Unicode.Scalar(UInt8(ascii: "0") &+ channel))
-            return socket.send(text: "\(digit)" + Base64.encode(bytes.readableBytesView))
-        }
-        var message = ByteBuffer()
-        message.reserveCapacity(bytes.readableBytes + 1)
-        message.writeInteger(channel)
-        message.writeImmutableBuffer(bytes)
-        socket.send(binary: message)
     }
 }

@@ -183,11 +183,6 @@ final class WatchFeed: Sendable {
         guard let watcher = hub.watchers.remove(id) else { return }
         if let watchID = watcher.catchUpWatch { store.cancel(watchID) }
     }
-
-    /// Watches and watchers, for metrics.
-    func counts() -> EventLoopFuture<[(resource: GroupVersionResource, watchers: Int)]> {
-        eventLoop.submit { self.state.value.hubsByPrefix.values.map { ($0.resource, $0.watchers.all.count) } }
-    }
 }
 
 /// Joining and leaving.

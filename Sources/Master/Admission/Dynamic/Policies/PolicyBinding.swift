@@ -111,15 +111,7 @@ struct PolicyCommon: Sendable {
         let baseEnvironment = AdmissionVariables.environment(hasParams: parameterKind != nil)
         conditions = MatchConditions(spec["matchConditions"], baseEnvironment, ignoresFailures: ignoresFailures)
         var composition = CELComposition(declaresPatchTypes ? baseEnvironment.declaringPatches() : baseEnvironment)
-        for variable in spec["variables"]?.elements ?? [] {
-            let name = variable["name"]?.string ?? ""
-            do throws(CELCompileError) {
-                try composition.define(name, variable["expression"]?.string ?? "")
-            } catch {
-                // The expression does not compile. Later expressions may name the variable, but reading it fails.
-                composition.declareWithoutValue(name)
-            }
-        }
+        composition.define(variablesOf: spec)
         self.composition = composition
     }
 
@@ -129,5 +121,15 @@ struct PolicyCommon: Sendable {
             try criteria.matchesSelectors(subject, context.reader)
         else { return nil }
         return match
+    }
+}
+
+extension CELComposition {
+    /// Defines the variables of a policy. Later expressions may name one that does not compile, but reading it fails.
+    mutating func define(variablesOf spec: JSON) {
+        for variable in spec["variables"]?.elements ?? [] {
+            let name = variable["name"]?.string ?? ""
+            do { try define(name, variable["expression"]?.string ?? "") } catch { declareWithoutValue(name) }
+        }
     }
 }

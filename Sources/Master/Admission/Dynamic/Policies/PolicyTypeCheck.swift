@@ -68,12 +68,7 @@ package struct PolicyTypeCheck: Sendable {
             baseEnvironment = baseEnvironment.declaring("params", schema.expressionSchema(kind) ?? .dynamic)
         }
         var composition = CELComposition(baseEnvironment)
-        for variable in spec["variables"]?.elements ?? [] {
-            let name = variable["name"]?.string ?? ""
-            do throws(CELCompileError) { try composition.define(name, variable["expression"]?.string ?? "") } catch {
-                composition.declareWithoutValue(name)
-            }
-        }
+        composition.define(variablesOf: spec)
         return composition.environment
     }
 }

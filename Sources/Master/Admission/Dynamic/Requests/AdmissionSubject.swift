@@ -71,16 +71,8 @@ package struct AdmissionSubject: Sendable {
     }
 
     private var userInfo: JSON {
-        var info: JSON = [:]
-        if !user.name.isEmpty { info["username"] = .string(user.name) }
-        if !user.uid.isEmpty { info["uid"] = .string(user.uid) }
-        if !user.groups.isEmpty { info["groups"] = .array(user.groups.map { .string($0) }) }
-        if !user.extra.isEmpty {
-            let extra = user.extra.sorted { $0.key < $1.key }.map { member in
-                JSONObject.Member(key: member.key, value: .array(member.value.map { .string($0) }))
-            }
-            info["extra"] = .object(JSONObject(uniqueMembers: extra))
-        }
+        var info: JSON = user.tree
+        if user.name.isEmpty { info["username"] = nil }
         return info
     }
 
