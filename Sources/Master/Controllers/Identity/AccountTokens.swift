@@ -122,15 +122,8 @@ struct AccountTokenController: Sendable {
         if let cached = caches.serviceAccounts.get("\(token.target.namespace)/\(token.account)"), matchesToken(cached) {
             return cached
         }
-        do throws(StatusError) {
-            let stored = Target(
-                try await leader.client.get(
-                    .serviceAccounts, namespace: token.target.namespace, name: token.account))
-            return matchesToken(stored) ? stored : nil
-        } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        let stored = try await leader.client.find(.serviceAccounts, namespace: token.target.namespace, name: token.account)
+        return stored.map { Target($0) }.flatMap { matchesToken($0) ? $0 : nil }
     }
 
     private func fill(

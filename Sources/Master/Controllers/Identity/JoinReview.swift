@@ -168,11 +168,6 @@ struct JoinReview: Sendable {
     }
 
     private func secret(_ name: String, _ leader: ActingLeader) async throws(StatusError) -> JSON? {
-        do throws(StatusError) {
-            return try await leader.client.get(.secrets, namespace: "kube-system", name: name)
-        } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        try await leader.client.find(.secrets, namespace: "kube-system", name: name)
     }
 }

@@ -61,9 +61,15 @@ enum Conditions {
     /// Adds or replaces a condition. The list is left unchanged if the status and reason are the same as before, and
     /// `lastTransitionTime` changes only if the status changes.
     static func set(_ list: inout [JSON], _ condition: JSON) {
+        let old = list.first { $0["type"]?.string == condition["type"]?.string }
+        if let old, old["status"] == condition["status"], old["reason"] == condition["reason"] { return }
+        replace(&list, condition)
+    }
+
+    /// Like `set`, but also takes a condition that differs only in other fields, such as the message.
+    static func replace(_ list: inout [JSON], _ condition: JSON) {
         let type = condition["type"]?.string
         guard let i = list.firstIndex(where: { $0["type"]?.string == type }) else { return list.append(condition) }
-        if list[i]["status"] == condition["status"] && list[i]["reason"] == condition["reason"] { return }
         var new = condition
         if list[i]["status"] == condition["status"] { new["lastTransitionTime"] = list[i]["lastTransitionTime"] }
         list[i] = new
@@ -146,5 +152,15 @@ enum NameHash {
 
     private static func mix(_ text: String, _ hash: inout UInt32) {
         for byte in text.utf8 { hash = (hash ^ UInt32(byte)) &* fnvPrime }
+    }
+}
+
+extension ObjectClient {
+    /// Reads an object; nil if it does not exist.
+    func find(_ resource: GroupVersionResource, namespace: String?, name: String) async throws(StatusError) -> JSON? {
+        do { return try await get(resource, namespace: namespace, name: name) } catch {
+            guard error.isNotFound else { throw error }
+            return nil
+        }
     }
 }

@@ -104,10 +104,7 @@ private struct Fencer: Sendable {
     }
 
     private func lease(of node: String, _ leader: ActingLeader) async throws(StatusError) -> JSON? {
-        do { return try await leader.client.get(.leases, namespace: Self.namespace, name: node) } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        try await leader.client.find(.leases, namespace: Self.namespace, name: node)
     }
 
     private func removal(

@@ -64,21 +64,13 @@ struct StorageLoops: ControllerArea {
         if let cachedClaim = caches.storage.claims.get("\(namespace)/\(name)"), cachedClaim.uid == uid {
             return cachedClaim
         }
-        do throws(StatusError) {
-            return try await leader.client.get(.persistentVolumeClaims, namespace: namespace, name: name)
-        } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        return try await leader.client.find(.persistentVolumeClaims, namespace: namespace, name: name)
     }
 
     /// The Node that has the volume's directory; nil if the volume is not such a directory or the Node is gone.
     private static func node(of volume: JSON, _ leader: ActingLeader) async throws(StatusError) -> JSON? {
         guard let name = volume.annotations[LocalStorage.node] else { return nil }
-        do throws(StatusError) { return try await leader.client.get(.nodes, namespace: nil, name: name) } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        return try await leader.client.find(.nodes, namespace: nil, name: name)
     }
 }
 

@@ -40,14 +40,8 @@ package struct AutoscalerPlan: Sendable {
     }
 
     private mutating func setCondition(_ type: String, _ isTrue: Bool, _ reason: String, _ message: String) {
-        var condition = Conditions.make(type, isTrue ? "True" : "False", reason, message, now: now)
-        guard let old = conditions.firstIndex(where: { $0["type"]?.string == type }) else {
-            return conditions.append(condition)
-        }
-        if conditions[old]["status"] == condition["status"] {
-            condition["lastTransitionTime"] = conditions[old]["lastTransitionTime"]
-        }
-        conditions[old] = condition
+        let condition = Conditions.make(type, isTrue ? "True" : "False", reason, message, now: now)
+        Conditions.replace(&conditions, condition)
     }
 
     private mutating func warn(_ reason: String, _ message: String) {

@@ -85,14 +85,7 @@ package struct DisruptionPlan: Sendable {
         var condition = Conditions.make(
             "DisruptionAllowed", isTrue ? "True" : "False", reason, message, now: now)
         condition["observedGeneration"] = .int(generation)
-        if let old = list.firstIndex(where: { $0["type"] == "DisruptionAllowed" }) {
-            if list[old]["status"] == condition["status"] {
-                condition["lastTransitionTime"] = list[old]["lastTransitionTime"]
-            }
-            list[old] = condition
-        } else {
-            list.append(condition)
-        }
+        Conditions.replace(&list, condition)
         return .array(list)
     }
 
