@@ -64,7 +64,7 @@ package final class NetfilterSocket {
     /// prerouting, input and forward hooks.
     package func chains(_ family: IPFamily) throws(NetlinkError) -> (all: [ChainID], base: [BaseChain]) {
         let replies = try NetlinkSocket(family: NETLINK_NETFILTER).dump(
-            Self.dumpRequest(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
+            RuleReader.request(NFT_MSG_GETCHAIN, AF_UNSPEC, flags: Int(NLM_F_DUMP)), "list chains")
         var (all, base): ([ChainID], [BaseChain]) = ([], [])
         for reply in replies {
             // The payload's first byte is the table's family. `inet` tables see both IPv4 and IPv6.
@@ -93,18 +93,11 @@ package final class NetfilterSocket {
     /// Returns the handles of a table's rules. A rewritten rule gets a new handle, so they reveal changes.
     package func rules(_ family: String, _ table: String) throws(NetlinkError) -> [[UInt8]] {
         guard let number = KernelTable(keyword: family, table)?.family else { return [] }
-        var request = Self.dumpRequest(NFT_MSG_GETRULE, UInt8(number))
+        var request = RuleReader.request(NFT_MSG_GETRULE, number, flags: Int(NLM_F_DUMP))
         request.attribute(Int(NFTA_RULE_TABLE.rawValue), text: table)
         return try NetlinkSocket(family: NETLINK_NETFILTER).dump(request, "list rules", into: [[UInt8]]()) {
             $0.append($1.attributes(after: MemoryLayout<nfgenmsg>.size)[UInt16(NFTA_RULE_HANDLE.rawValue)] ?? [])
         }
-    }
-
-    private static func dumpRequest(_ message: nf_tables_msg_types, _ family: UInt8) -> NetlinkRequest {
-        var request = NetlinkRequest(
-            type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(message.rawValue), flags: Int(NLM_F_DUMP))
-        request.append(structure: nfgenmsg(nfgen_family: family, version: UInt8(NFNETLINK_V0), res_id: 0))
-        return request
     }
 
     private static func text(_ bytes: [UInt8]?) -> String {

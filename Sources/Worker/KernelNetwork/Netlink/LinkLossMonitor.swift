@@ -39,7 +39,8 @@ package final class LinkLossMonitor {
         while true {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count > 0 {
-                isLost = isLost || affectedDevices(buffer[..<count]).contains(where: devices.contains)
+                let affected = NetlinkReply.all(in: buffer[..<count]).compactMap(affectedDevice)
+                isLost = isLost || affected.contains(where: devices.contains)
             } else if count < 0, errno == ENOBUFS {
                 // The socket's buffer overflowed, so notifications were lost.
                 isLost = true
@@ -49,38 +50,16 @@ package final class LinkLossMonitor {
         }
     }
 
-    /// Parses netlink notifications and returns the indexes of the devices that lost a route or address, or went down.
-    private func affectedDevices(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
-        var devices: [UInt32] = []
-        let headerBytes = MemoryLayout<nlmsghdr>.size
-        var offset = bytes.startIndex
-        while offset + headerBytes <= bytes.endIndex {
-            let header = bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
-            let length = Int(header.nlmsg_len)
-            guard length >= headerBytes, offset + length <= bytes.endIndex else { break }
-            let reply = NetlinkReply(
-                type: header.nlmsg_type, payload: Array(bytes[offset + headerBytes..<offset + length]))
-            if let device = affectedDevice(reply) { devices.append(device) }
-            // Messages are aligned to 4 bytes.
-            offset += (length + 3) & ~3
-        }
-        return devices
-    }
-
     /// The index of the device that a notification reports a loss for; nil for any other notification.
     private func affectedDevice(_ reply: NetlinkReply) -> UInt32? {
-        func read<T>(_ type: T.Type) -> T? {
-            guard reply.payload.count >= MemoryLayout<T>.size else { return nil }
-            return reply.payload.withUnsafeBytes { $0.loadUnaligned(as: type) }
-        }
         switch Int(reply.type) {
-        case Int(RTM_DELLINK): return read(ifinfomsg.self).map { UInt32(bitPattern: $0.ifi_index) }
+        case Int(RTM_DELLINK): return reply.structure(ifinfomsg.self).map { UInt32(bitPattern: $0.ifi_index) }
         case Int(RTM_NEWLINK):
-            return read(ifinfomsg.self).flatMap {
+            return reply.structure(ifinfomsg.self).flatMap {
                 isForOwnDevice || $0.ifi_flags & UInt32(IFF_UP) == 0 ? UInt32(bitPattern: $0.ifi_index) : nil
             }
-        case Int(RTM_NEWNEIGH), Int(RTM_DELNEIGH): return read(ndmsg.self).map { UInt32(bitPattern: $0.ndm_ifindex) }
-        case Int(RTM_DELADDR): return read(ifaddrmsg.self)?.ifa_index
+        case Int(RTM_NEWNEIGH), Int(RTM_DELNEIGH): return reply.structure(ndmsg.self).map { UInt32(bitPattern: $0.ndm_ifindex) }
+        case Int(RTM_DELADDR): return reply.structure(ifaddrmsg.self)?.ifa_index
         case Int(RTM_DELROUTE):
             return reply.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)].map(Links.parseUInt32)
         default: return nil

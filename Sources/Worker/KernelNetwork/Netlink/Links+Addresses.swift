@@ -26,10 +26,8 @@ extension Links {
     }
 
     private static func parseAddress(_ reply: NetlinkReply) -> InterfaceAddress? {
-        let size = MemoryLayout<ifaddrmsg>.size
-        guard reply.payload.count >= size else { return nil }
-        let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ifaddrmsg.self) }
-        let attributes = reply.attributes(after: size)
+        guard let message = reply.structure(ifaddrmsg.self) else { return nil }
+        let attributes = reply.attributes(after: MemoryLayout<ifaddrmsg>.size)
         // Prefer IFA_LOCAL: on a point-to-point link, IFA_ADDRESS is the peer. Other IPv6 addresses have only
         // IFA_ADDRESS.
         guard let bytes = attributes[UInt16(IFA_LOCAL)] ?? attributes[UInt16(IFA_ADDRESS)],

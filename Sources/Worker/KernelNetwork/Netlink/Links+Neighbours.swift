@@ -14,13 +14,11 @@ extension Links {
         var header = ndmsg()
         header.ndm_family = UInt8(family)
         request.append(structure: header)
-        let size = MemoryLayout<ndmsg>.size
         return try socket.dump(request, "list neighbours").compactMap { reply -> PermanentEntry? in
-            guard reply.payload.count >= size else { return nil }
-            let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ndmsg.self) }
+            guard let message = reply.structure(ndmsg.self) else { return nil }
             let isPermanent = message.ndm_state & UInt16(NUD_PERMANENT) != 0
             guard message.ndm_ifindex == Int32(index), isPermanent else { return nil }
-            let attributes = reply.attributes(after: size)
+            let attributes = reply.attributes(after: MemoryLayout<ndmsg>.size)
             guard let address = attributes[UInt16(NDA_DST)].flatMap({ IPAddress(bytes: $0) }) else { return nil }
             let vni = attributes[UInt16(NDA_VNI)].map { Self.parseUInt32($0) }
             let via = attributes[UInt16(NDA_IFINDEX)].map { Self.parseUInt32($0) }

@@ -179,11 +179,9 @@ extension Links {
         var header = rtmsg()
         header.rtm_family = UInt8(family.number)
         request.append(structure: header)
-        let size = MemoryLayout<rtmsg>.size
         return try socket.dump(request, "list routes").compactMap { reply in
-            guard reply.payload.count >= size else { return nil }
-            let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: rtmsg.self) }
-            return isWanted(message) ? read(message.rtm_dst_len, reply.attributes(after: size)) : nil
+            guard let message = reply.structure(rtmsg.self) else { return nil }
+            return isWanted(message) ? read(message.rtm_dst_len, reply.attributes(after: MemoryLayout<rtmsg>.size)) : nil
         }
     }
 }

@@ -30,9 +30,7 @@ struct Links {
 
     func isUp(_ index: UInt32) throws(NetlinkError) -> Bool {
         try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read link \(index)").contains { reply in
-            reply.payload.count >= MemoryLayout<ifinfomsg>.size
-                && reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ifinfomsg.self) }.ifi_flags & UInt32(IFF_UP)
-                    != 0
+            (reply.structure(ifinfomsg.self)?.ifi_flags ?? 0) & UInt32(IFF_UP) != 0
         }
     }
 
@@ -100,9 +98,7 @@ struct Links {
     }
 
     func addVXLAN(_ name: String, _ device: VXLANDevice) throws(NetlinkError) {
-        var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
-        request.append(structure: ifinfomsg())
-        request.attribute(Int(IFLA_IFNAME), text: name)
+        var request = Self.creation(of: name)
         request.attribute(Int(IFLA_ADDRESS), device.mac)
         request.attribute(Int(IFLA_MTU), device.mtu)
         request.nest(Int(IFLA_LINKINFO)) { info in
@@ -121,11 +117,38 @@ struct Links {
 
     /// Adds a device of a kind that needs no settings. A kernel that lacks the kind answers `EOPNOTSUPP`.
     func add(_ name: String, kind: String) throws(NetlinkError) {
+        var request = Self.creation(of: name)
+        request.nest(Int(IFLA_LINKINFO)) { $0.attribute(Int(IFLA_INFO_KIND), text: kind) }
+        try socket.execute(request, "add \(kind) \(name)")
+    }
+
+    /// Creates a veth pair. `near` and `far` append further attributes of the first and the second device.
+    func addVethPair(
+        _ first: String, _ second: String, near: (inout NetlinkRequest) -> Void = { _ in },
+        far: (inout NetlinkRequest) -> Void = { _ in }
+    ) throws(NetlinkError) {
+        let peer = 1  // `VETH_INFO_PEER` of `linux/veth.h`.
+        var request = Self.creation(of: first)
+        near(&request)
+        request.nest(Int(IFLA_LINKINFO)) { info in
+            info.attribute(Int(IFLA_INFO_KIND), text: "veth")
+            info.nest(Int(IFLA_INFO_DATA)) { data in
+                data.nest(peer) { other in
+                    other.append(structure: ifinfomsg())
+                    other.attribute(Int(IFLA_IFNAME), text: second)
+                    far(&other)
+                }
+            }
+        }
+        try socket.execute(request, "add \(first)")
+    }
+
+    /// Begins a request that creates a device, and fails if the name is taken.
+    private static func creation(of name: String) -> NetlinkRequest {
         var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
         request.append(structure: ifinfomsg())
         request.attribute(Int(IFLA_IFNAME), text: name)
-        request.nest(Int(IFLA_LINKINFO)) { $0.attribute(Int(IFLA_INFO_KIND), text: kind) }
-        try socket.execute(request, "add \(kind) \(name)")
+        return request
     }
 
     func setMTU(_ mtu: UInt32, of index: UInt32) throws(NetlinkError) {

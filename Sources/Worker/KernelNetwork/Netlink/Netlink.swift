@@ -60,6 +60,27 @@ package struct NetlinkReply: Equatable {
     var type: UInt16
     var payload: [UInt8]
 
+    /// The messages of one datagram, up to the first that is cut short.
+    static func all(in bytes: ArraySlice<UInt8>) -> [NetlinkReply] {
+        var replies: [NetlinkReply] = []
+        let headerBytes = MemoryLayout<nlmsghdr>.size
+        var offset = bytes.startIndex
+        while offset + headerBytes <= bytes.endIndex {
+            let header = bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
+            let length = Int(header.nlmsg_len)
+            guard length >= headerBytes, offset + length <= bytes.endIndex else { break }
+            let payload = Array(bytes[offset + headerBytes..<offset + length])
+            replies.append(NetlinkReply(type: header.nlmsg_type, payload: payload))
+            offset += (length + 3) & ~3  // Aligned to 4 bytes.
+        }
+        return replies
+    }
+
+    /// The fixed structure that the payload begins with; nil if the payload is too short.
+    func structure<T>(_ type: T.Type) -> T? {
+        payload.count >= MemoryLayout<T>.size ? payload.withUnsafeBytes { $0.loadUnaligned(as: type) } : nil
+    }
+
     /// The attributes that follow a fixed structure of `offset` bytes.
     func attributes(after offset: Int) -> [UInt16: [UInt8]] {
         var attributes: [UInt16: [UInt8]] = [:]

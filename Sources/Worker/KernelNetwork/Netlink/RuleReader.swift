@@ -44,7 +44,7 @@ package final class RuleReader {
         }
     }
 
-    private static func request(_ message: nf_tables_msg_types, _ family: Int32, flags: Int) -> NetlinkRequest {
+    static func request(_ message: nf_tables_msg_types, _ family: Int32, flags: Int) -> NetlinkRequest {
         var request = NetlinkRequest(type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(message.rawValue), flags: flags)
         request.append(structure: nfgenmsg(nfgen_family: UInt8(family), version: UInt8(NFNETLINK_V0), res_id: 0))
         return request

@@ -18,8 +18,6 @@ package final class ProbeLink {
     /// How long to wait for another process's probe to finish. After that, the link is assumed to be left over from a
     /// killed process and is replaced.
     private static let waitSecondsMax = 3
-    /// `VETH_INFO_PEER` of `linux/veth.h`.
-    static let peer = 1
     /// `SOL_PACKET`, and `PACKET_QDISC_BYPASS` of `linux/if_packet.h`.
     private static let (packetLevel, bypassQueue): (Int32, Int32) = (263, 20)
 
@@ -53,13 +51,13 @@ package final class ProbeLink {
     private func makeDevices() throws(NetlinkError) {
         // Try 20 times a second.
         for _ in 0..<(Self.waitSecondsMax * 20) {
-            do { return try links.addVethPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer) } catch {
+            do { return try links.addVethPair(End.pod.rawValue, End.world.rawValue) } catch {
                 guard error.errno == EEXIST else { throw error }
                 usleep(50_000)
             }
         }
         try Self.remove()
-        try links.addVethPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer)
+        try links.addVethPair(End.pod.rawValue, End.world.rawValue)
     }
 
     /// Removes the veth pair and its routes, if it exists.
@@ -85,23 +83,6 @@ package final class ProbeLink {
 }
 
 extension Links {
-    /// Creates a veth pair. `peer` is the number of the attribute that describes the second device.
-    fileprivate func addVethPair(_ first: String, _ second: String, peer: Int) throws(NetlinkError) {
-        var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
-        request.append(structure: ifinfomsg())
-        request.attribute(Int(IFLA_IFNAME), text: first)
-        request.nest(Int(IFLA_LINKINFO)) { info in
-            info.attribute(Int(IFLA_INFO_KIND), text: "veth")
-            info.nest(Int(IFLA_INFO_DATA)) { data in
-                data.nest(peer) { other in
-                    other.append(structure: ifinfomsg())
-                    other.attribute(Int(IFLA_IFNAME), text: second)
-                }
-            }
-        }
-        try socket.execute(request, "add \(first)")
-    }
-
     /// Adds a route that reaches one address directly on the device, without a gateway.
     func setRoute(to address: IPAddress, device: UInt32) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWROUTE), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE))

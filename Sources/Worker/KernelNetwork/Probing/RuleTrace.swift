@@ -16,14 +16,11 @@ package struct TraceStep: Hashable, Sendable {
     }
 
     /// Parses a netlink message; nil unless it is an nftables trace.
-    init?(_ message: ArraySlice<UInt8>) {
-        let header = MemoryLayout<nlmsghdr>.size
-        let payload = Array(message.dropFirst(header))
-        let type = message.withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }.nlmsg_type
-        guard type == UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(NFT_MSG_TRACE.rawValue), let first = payload.first,
-            let family = ChainID.family(first)
+    init?(_ reply: NetlinkReply) {
+        guard reply.type == UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(NFT_MSG_TRACE.rawValue),
+            let first = reply.payload.first, let family = ChainID.family(first)
         else { return nil }
-        let step = NetlinkReply(type: type, payload: payload).attributes(after: MemoryLayout<nfgenmsg>.size)
+        let step = reply.attributes(after: MemoryLayout<nfgenmsg>.size)
         func text(_ name: nft_trace_attributes) -> String {
             String(decoding: (step[UInt16(name.rawValue)] ?? []).prefix { $0 != 0 }, as: UTF8.self)
         }
@@ -93,24 +90,12 @@ package final class RuleTrace {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else { throw NetlinkError(request: "read a trace", errno: count == 0 ? EIO : errno) }
-            for step in Self.steps(buffer[..<count]) {
+            for step in NetlinkReply.all(in: buffer[..<count]).compactMap({ TraceStep($0) }) {
                 if packet == nil && step.place == start { packet = step.packet }
                 guard step.packet == packet else { continue }
                 steps.append(step)
                 if step.isDrop { return steps }
             }
         }
-    }
-
-    private static func steps(_ bytes: ArraySlice<UInt8>) -> [TraceStep] {
-        var (found, offset): ([TraceStep], Int) = ([], bytes.startIndex)
-        while offset + MemoryLayout<nlmsghdr>.size <= bytes.endIndex {
-            let length = Int(bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }.nlmsg_len)
-            guard length >= MemoryLayout<nlmsghdr>.size, offset + length <= bytes.endIndex else { break }
-            if let step = TraceStep(bytes[offset..<offset + length]) { found.append(step) }
-            // Messages are aligned to 4 bytes.
-            offset += (length + 3) & ~3
-        }
-        return found
     }
 }

@@ -38,7 +38,13 @@ package final class TrialPod {
         try makeNamespace()
         try Self.remove()
         let links = try Links()
-        try links.addVethPair(Self.device, mac: Self.mac, Self.innerDevice, in: podSpace, mtu: mtu)
+        try links.addVethPair(Self.device, Self.innerDevice) { near in
+            near.attribute(Int(IFLA_ADDRESS), Self.mac)
+            near.attribute(Int(IFLA_MTU), mtu)
+        } far: { far in
+            far.attribute(Int(IFLA_MTU), mtu)
+            far.attribute(Int(IFLA_NET_NS_FD), UInt32(podSpace))
+        }
         let index = try Self.raise(Self.device, links)
         for (address, gateway) in wires {
             try links.addAddress(gateway, to: index)
@@ -132,30 +138,5 @@ package final class TrialPod {
             precondition([EMFILE, ENFILE, ENOMEM].contains(errno), "a thread cannot leave the trial pod: \(errno)")
             usleep(100_000)
         }
-    }
-}
-
-extension Links {
-    /// Creates a veth pair whose second device is in the network namespace `space`.
-    fileprivate func addVethPair(
-        _ first: String, mac: [UInt8], _ second: String, in space: Int32, mtu: UInt32
-    ) throws(NetlinkError) {
-        var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
-        request.append(structure: ifinfomsg())
-        request.attribute(Int(IFLA_IFNAME), text: first)
-        request.attribute(Int(IFLA_ADDRESS), mac)
-        request.attribute(Int(IFLA_MTU), mtu)
-        request.nest(Int(IFLA_LINKINFO)) { info in
-            info.attribute(Int(IFLA_INFO_KIND), text: "veth")
-            info.nest(Int(IFLA_INFO_DATA)) { data in
-                data.nest(ProbeLink.peer) { other in
-                    other.append(structure: ifinfomsg())
-                    other.attribute(Int(IFLA_IFNAME), text: second)
-                    other.attribute(Int(IFLA_MTU), mtu)
-                    other.attribute(Int(IFLA_NET_NS_FD), UInt32(space))
-                }
-            }
-        }
-        try socket.execute(request, "add \(first)")
     }
 }
