@@ -4,6 +4,7 @@ import CRI
 import Kubelet
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 import Testing

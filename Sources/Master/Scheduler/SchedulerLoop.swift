@@ -3,6 +3,7 @@
 // no decisions itself.
 
 import API
+import Polling
 import Synchronization
 
 /// The scheduler's settings.
@@ -56,7 +57,7 @@ package final class SchedulerLoop: Sendable {
     private let recorder: EventRecorder
     private let state: Mutex<State>
     /// Serializes preemption searches, so that each sees the result of the previous one.
-    private let preemptionLock = AsyncMutex()
+    private let preemptionLock = AsyncSemaphore(1)
 
     /// `client` is used only to fill the caches. Writes use the client that is passed to `activate`.
     package init(client: any ObjectClient, options: SchedulerOptions) {
@@ -283,7 +284,7 @@ package final class SchedulerLoop: Sendable {
         // The pods of lower priority that lose their nomination to this pod.
         var displaced: [SchedulingPod] = []
         if attempt.needsPreemptionSearch {
-            (decision, displaced) = await preemptionLock.withLock { self.search(for: attempt.pod, term) }
+            (decision, displaced) = await preemptionLock.withPermit { self.search(for: attempt.pod, term) }
         }
         if case .fail(let message)? = decision {
             return await Binding(attempt.pod, client, recorder, options.now()).reportError(message)

@@ -3,6 +3,7 @@
 import CRI
 import NodeHost
 import Pods
+import Polling
 import Synchronization
 import System
 

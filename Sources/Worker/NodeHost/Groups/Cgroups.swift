@@ -4,6 +4,7 @@
 // outside `PodCgroupPaths.top`.
 import CRI
 import Glibc
+import Polling
 import System
 
 /// One version of the kernel's cgroup interface: the paths of cgroups and the meaning of their files. It only reads.

@@ -33,9 +33,6 @@ package final class DevicePlugins: Sendable {
         var plugins: [String: Plugin] = [:]
         /// The resources whose latest plugin requires `PreStartContainer`, even if it has disconnected.
         var requiringPreStart: Set<String> = []
-        /// An asynchronous lock that lets only one pod allocate at a time, so that no device is allocated twice.
-        var isAllocating = false
-        var lockWaiters: [CheckedContinuation<Void, Never>] = []
     }
 
     private let directory: String
@@ -43,6 +40,8 @@ package final class DevicePlugins: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
     private let state = Mutex(State())
+    /// Lets only one pod allocate at a time, so that no device is allocated twice.
+    private let allocationLock: AsyncSemaphore = AsyncSemaphore(1)
 
     package init(rootDirectory: String, group: any EventLoopGroup, logger: Logger) {
         directory = rootDirectory + "/device-plugins"
@@ -224,8 +223,8 @@ package final class DevicePlugins: Sendable {
             state.withLock { $0.ledger.offers(deviceRequest.resource) }
         }
         guard !deviceRequests.isEmpty else { return }
-        await acquireAllocationLock()
-        defer { releaseAllocationLock() }
+        await allocationLock.acquire()
+        defer { allocationLock.release() }
         // `reusable` has, by resource, the devices of earlier init containers that later containers may reuse.
         var reusable: [String: Set<String>] = [:]
         for deviceRequest in deviceRequests {
@@ -329,29 +328,6 @@ package final class DevicePlugins: Sendable {
             for part in try RepeatedMessage<DeviceAccess>(proto: grant.response).values { access.add(part) }
         }
         return access
-    }
-
-    private func acquireAllocationLock() async {
-        await withCheckedContinuation { continuation in
-            let isAcquired = state.withLock { state in
-                guard state.isAllocating else {
-                    state.isAllocating = true
-                    return true
-                }
-                state.lockWaiters.append(continuation)
-                return false
-            }
-            if isAcquired { continuation.resume() }
-        }
-    }
-
-    /// Passes the lock to the next waiter, or frees it if there is none.
-    private func releaseAllocationLock() {
-        let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
-            state.isAllocating = !state.lockWaiters.isEmpty
-            return state.lockWaiters.isEmpty ? nil : state.lockWaiters.removeFirst()
-        }
-        next?.resume()
     }
 }
 

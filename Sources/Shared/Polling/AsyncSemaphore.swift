@@ -17,7 +17,8 @@ package final class AsyncSemaphore: Sendable {
         return await body()
     }
 
-    private func acquire() async {
+    /// Waits for a free permit, which the caller must `release`.
+    package func acquire() async {
         await withCheckedContinuation { continuation in
             let isAcquired = state.withLock { state in
                 guard state.free == 0 else {
@@ -31,7 +32,7 @@ package final class AsyncSemaphore: Sendable {
         }
     }
 
-    private func release() {
+    package func release() {
         let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
             guard !state.waiting.isEmpty else {
                 state.free += 1
