@@ -1,7 +1,6 @@
 // Runs a file operation on a user-supplied path on its own thread, with a timeout. A dead network file system can block
 // a thread in the kernel forever, and the worker's other threads must never be affected. No operation starts
 // beside an equal one that has timed out and not ended, so a dead server holds a bounded number of threads.
-import CLinux
 import Glibc
 import Synchronization
 import System
@@ -59,30 +58,15 @@ package enum TimedFileOperation {
         defer { timer.cancel() }
         return try await withCheckedThrowingContinuation { continuation in
             firstResult.wait(continuation)
-            let isStarted = startThread {
+            let failure = OwnThread.start {
                 let result = Result { try body() }
                 attempts.withLock { $0.end(id) }
                 firstResult.complete(result)
             }
-            guard !isStarted else { return }
+            guard failure != 0 else { return }
             attempts.withLock { $0.end(id) }
             firstResult.complete(.failure(FileError(operation, path, EAGAIN)))
         }
-    }
-
-    private final class Work {
-        let body: () -> Void
-        init(_ body: @escaping () -> Void) { self.body = body }
-    }
-
-    private static func startThread(_ body: @escaping @Sendable () -> Void) -> Bool {
-        let work = Unmanaged.passRetained(Work(body))
-        let code = tern_start_thread(
-            { raw in
-                if let raw { Unmanaged<Work>.fromOpaque(raw).takeRetainedValue().body() }
-            }, work.toOpaque())
-        if code != 0 { work.release() }
-        return code == 0
     }
 
     /// Delivers the first result to the waiter exactly once, even if the result arrives before the waiter does.

@@ -1,8 +1,8 @@
 // Gives the free memory of a large heap back to the system, in short steps. `malloc_trim` holds an arena's lock until
 // it has released all free pages, which stops every thread that allocates, the store's heartbeats included. So this
 // allocates the free blocks, releases their pages without any lock, and frees the blocks again.
-import CLinux
 import Glibc
+import NodeHost
 import System
 
 package enum HeapRelease {
@@ -18,24 +18,13 @@ package enum HeapRelease {
     package static func run() async {
         for _ in 0..<threadCount {
             await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-                let work: Unmanaged<Work> = Unmanaged.passRetained(Work(continuation))
-                let code: Int32 = tern_start_thread(
-                    { raw in if let raw { Unmanaged<Work>.fromOpaque(raw).takeRetainedValue().run() } }, work.toOpaque()
-                )
+                func release() {
+                    releaseOwnArena()
+                    continuation.resume()
+                }
                 // Without a new thread, at least the arena of this one is released.
-                if code != 0 { work.takeRetainedValue().run() }
+                if OwnThread.start(release) != 0 { release() }
             }
-        }
-    }
-
-    private final class Work {
-        private let continuation: CheckedContinuation<Void, Never>
-
-        init(_ continuation: CheckedContinuation<Void, Never>) { self.continuation = continuation }
-
-        func run() {
-            releaseOwnArena()
-            continuation.resume()
         }
     }
 
