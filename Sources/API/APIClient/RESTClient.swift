@@ -56,8 +56,9 @@ package final class RESTClient: ObjectClient {
     private let http: HTTPClient
     private let logger: Logger
     private let configuration: RESTClientConfiguration
-    /// `preferred` is the index of the server that is tried first.
-    private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
+    private let endpoints: [HTTPEndpoint]
+    /// The index of the server that is tried first.
+    private let preferred: Atomic<Int> = Atomic(0)
     private let metrics = Mutex<RESTClientMetrics?>(nil)
     private let timeoutFactor: Atomic<Int64> = Atomic(1)
     private let events: EventRecorder = EventRecorder(component: "kubelet") { Int64(Timestamp.nowSeconds() * 1000) }
@@ -76,13 +77,7 @@ package final class RESTClient: ObjectClient {
             configuration.bearerToken ?? configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
         self.logger = logger
         http = HTTPClient(configuration: settings, group: group, logger: logger)
-        endpoints = Mutex((try Self.parseEndpoints(configuration.servers), 0))
-    }
-
-    /// Switches to other servers; requests in flight continue.
-    package func replace(servers: [String]) throws(HTTPClientError) {
-        let parsed = try Self.parseEndpoints(servers)
-        endpoints.withLock { $0 = (parsed, 0) }
+        endpoints = try Self.parseEndpoints(configuration.servers)
     }
 
     /// Records request metrics in this registry from now on.
@@ -140,7 +135,7 @@ package final class RESTClient: ObjectClient {
         _ method: String, status: (T) -> Int, _ call: (HTTPEndpoint) async throws(HTTPClientError) -> T
     ) async throws(StatusError) -> T {
         let metrics = metrics.withLock { $0 }
-        let (all, preferredIndex) = endpoints.withLock { ($0.all, $0.preferred) }
+        let (all, preferredIndex) = (endpoints, preferred.load(ordering: .relaxed))
         var lastError: HTTPClientError = .shutdown
         for offset in 0..<all.count {
             let index = (preferredIndex + offset) % all.count
@@ -148,8 +143,7 @@ package final class RESTClient: ObjectClient {
             do {
                 let response = try await call(all[index])
                 metrics?.record(method, all[index], status: status(response), since: start)
-                // `replace(servers:)` may have changed the list meanwhile, and `index` refers to the old one.
-                if offset > 0 { endpoints.withLock { if $0.all == all { $0.preferred = index } } }
+                if offset > 0 { preferred.store(index, ordering: .relaxed) }
                 return response
             } catch {
                 metrics?.record(method, all[index], status: nil, since: start)

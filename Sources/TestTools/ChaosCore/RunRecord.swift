@@ -29,9 +29,7 @@ package struct RunRecord: Sendable {
 
     /// For each fault: how long clients could not write, and how long a scaled deployment took.
     package var effects: [(fault: String, gaps: Spread, scaled: Spread)] {
-        var byFault: [String: [Strike]] = [:]
-        for strike in strikes { byFault[strike.name, default: []].append(strike) }
-        return byFault.sorted { $0.key < $1.key }.map { name, strikes in
+        Dictionary(grouping: strikes, by: \.name).sorted { $0.key < $1.key }.map { name, strikes in
             (name, Spread(strikes.map(\.gap)), Spread(strikes.map(\.scaled)))
         }
     }

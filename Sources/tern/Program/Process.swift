@@ -1,5 +1,6 @@
 // The process of a command: its directory, environment, program and user.
 import Glibc
+import System
 
 package func currentDirectory() -> String {
     guard let path = getcwd(nil, 0) else { return "" }
@@ -19,11 +20,7 @@ package func processEnvironment() -> [String: String] {
 }
 
 /// The path of this executable.
-package func executablePath() -> String {
-    var buffer = [CChar](repeating: 0, count: 4096)
-    let count = readlink("/proc/self/exe", &buffer, buffer.count - 1)
-    return count > 0 ? String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self) : "tern"
-}
+package func executablePath() -> String { Files.readLink("/proc/self/exe") ?? "tern" }
 
 /// Replaces this process with another program, and returns only on failure. It unblocks all signals first: the Swift
 /// runtime's threads block them, and the new program would inherit that and ignore SIGTERM and Ctrl-C.

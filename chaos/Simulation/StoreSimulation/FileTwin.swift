@@ -14,7 +14,6 @@ package final class FileTwin {
         /// The bytes that a power cut leaves at least.
         fileprivate var synced: [UInt8] = []
         fileprivate var changes: [Change] = []
-        fileprivate var isEverSynced = false
         /// The space that was allocated in advance, from the beginning of the file.
         fileprivate var reservedBytes: Int = 0
         fileprivate var allocatedBytes: Int { max(bytes.count, reservedBytes) }

@@ -102,7 +102,6 @@ struct Request {
     var serial: UInt64
     var kind: Kind
     var host: Int
-    var tries = 0
 
     /// The proposed command; nil for a read.
     var command: Command? {

@@ -49,7 +49,6 @@ extension World {
         report.count(.retries)
         if let value = request.value { fail(checker.oracle.refuse(value)) }
         var next = request
-        next.tries += 1
         next.host = pickHost(request.client, request.kind)
         nextValue += 1
         switch request.kind {

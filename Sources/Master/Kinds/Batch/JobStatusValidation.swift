@@ -5,7 +5,6 @@ import API
 import Objects
 
 struct JobStatusValidation {
-    private let new: JSON
     private let spec: JSON
     private let status: JSON
     private let oldStatus: JSON
@@ -14,7 +13,6 @@ struct JobStatusValidation {
     private let path: FieldPath = "status"
 
     init(_ new: JSON, _ old: JSON) {
-        self.new = new
         spec = new["spec"] ?? [:]
         status = new["status"] ?? [:]
         oldStatus = old["status"] ?? [:]

@@ -54,7 +54,7 @@ struct PodCertificateRequestKind: StoredKind {
         case (false, true, true): validatePKCS10Request(pkcs10, at: path["stubPKCS10Request"], &issues)
         case (true, false, false): validateSignature(proof, by: publicKey, spec[text: "podUID"], at: path, &issues)
         default:
-            issues.invalid(
+            issues.invalidWithoutValue(
                 path, "exactly one of (stubPKCS10Request) or (pkixPublicKey, proofOfPossession) must be set")
         }
     }

@@ -1,10 +1,10 @@
 // Reads a webhook's kubeconfig: the server, and the master's token or certificate for it. Files are read at startup,
 // except a token file, which is reread for each call because tokens rotate.
 import Access
+import Admin
 import Machine
 import NetHTTP
 import NetPKI
-import NodeSetup
 import Operations
 import Program
 import Synchronization
@@ -40,25 +40,18 @@ struct WebhookServer {
     private static func tls(_ context: UserContext) throws -> ClientTLS {
         var identity: TLSIdentity?
         if let certificate = context.certificate, let key = context.key {
-            identity = try TLSIdentity(certificatePEM: try text(certificate), keyPEM: try text(key))
+            identity = try TLSIdentity(certificatePEM: try certificate.text(), keyPEM: try key.text())
         }
         return try ClientTLS(
-            trustRootsPEM: try context.authority.map { try text($0) }, identity: identity,
+            trustRootsPEM: try context.authority.map { try $0.text() }, identity: identity,
             serverName: context.serverName, skipsVerification: context.skipsVerification)
     }
 
-    private static func text(_ source: UserContext.Source) throws -> String {
-        switch source {
-        case .inline(let bytes): String(decoding: bytes, as: UTF8.self)
-        case .file(let path): try SavedText.read(path)
-        }
-    }
-
     private static func token(_ source: UserContext.Source) throws -> @Sendable () -> String? {
-        let initialToken = try text(source).filter { !$0.isWhitespace }
+        let initialToken = try source.text().filter { !$0.isWhitespace }
         guard case .file = source else { return { initialToken } }
         let cachedToken = CachedToken(initialToken)
-        return { cachedToken.refreshed { try text(source).filter { !$0.isWhitespace } } }
+        return { cachedToken.refreshed { try source.text().filter { !$0.isWhitespace } } }
     }
 }
 
