@@ -37,7 +37,7 @@ struct LinuxRuntimeConfiguration: ProtobufMessage {
     }
 }
 
-/// The `info` map that `StatusResponse` contains for a verbose request.
+/// The `info` map that the responses to `Status` and `ImageStatus` contain for a verbose request.
 struct RuntimeDetails: ProtobufMessage {
     var info: [String: String] = [:]
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {

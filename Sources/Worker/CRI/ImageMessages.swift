@@ -29,9 +29,10 @@ package struct Image: Sendable, Equatable, ProtobufMessage {
 }
 
 /// The wrapper messages `Int64Value` and `UInt64Value`.
-struct WrappedInt: ProtobufMessage {
-    var value: Int64 = 0
-    mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+package struct WrappedInt: ProtobufMessage {
+    package var value: Int64 = 0
+    package init() {}
+    package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         if reader.field == 1 { value = try reader.int64() }
     }
 }

@@ -21,14 +21,6 @@ package struct SnapshotMount: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// The details that `ImageStatus` adds when it is called with `verbose`.
-private struct ImageDetails: ProtobufMessage {
-    var details: [String: String] = [:]
-    mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-        if reader.field == 2 { try details.readEntry(&reader) }
-    }
-}
-
 extension RuntimeClient {
     private static let service = "/containerd.services.snapshots.v1.Snapshots/"
     /// The label that keeps containerd's garbage collector from removing an unused snapshot.
@@ -71,13 +63,13 @@ extension RuntimeClient {
 
     /// Returns the image's chain ID, the name of the snapshot that holds its unpacked layers.
     private func chainID(of reference: String) async throws(RuntimeError) -> String {
-        let response: ImageDetails = try decode(
+        let response: RuntimeDetails = try decode(
             try await unary("ImageStatus", service: "ImageService") {
                 $0.message(1) { $0.string(1, reference) }
                 $0.bool(2, true)  // verbose
             })
         do throws(JSONError) {
-            let details = try JSON.parse(Array((response.details["info"] ?? "{}").utf8))
+            let details = try JSON.parse(Array((response.info["info"] ?? "{}").utf8))
             if let chain = details["chainID"]?.string?.nonEmpty { return chain }
         } catch {
             throw RuntimeError(code: RuntimeErrorCode.internalError, message: "details of image \(reference): \(error)")

@@ -146,32 +146,27 @@ package final class ClaimDrivers: Sendable {
 
     /// Calls `NodePrepareResources`, and returns the devices that the driver has prepared.
     package func prepare(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) -> [PreparedDevice] {
-        let bytes = try await call("NodePrepareResources", driver, claim)
-        let response: PrepareResourcesResponse
-        do { response = try PrepareResourcesResponse(proto: bytes) } catch {
-            throw VolumeError("invalid response from driver \(driver): \(error.message)")
-        }
-        guard let result = response.claims[claim.uid] else {
-            throw VolumeError("NodePrepareResources skipped 1 ResourceClaims")
-        }
-        if !result.error.isEmpty {
-            throw VolumeError("NodePrepareResources failed for ResourceClaim \(claim.name): \(result.error)")
-        }
-        return result.devices
+        try await result(of: "NodePrepareResources", driver, claim, as: PrepareResult.self).devices
     }
 
     /// Calls `NodeUnprepareResources`.
     package func release(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) {
-        let bytes = try await call("NodeUnprepareResources", driver, claim)
-        let response: UnprepareResourcesResponse
-        do { response = try UnprepareResourcesResponse(proto: bytes) } catch {
+        _ = try await result(of: "NodeUnprepareResources", driver, claim, as: UnprepareResult.self)
+    }
+
+    /// Calls a method whose response maps the uids of claims to results, and throws unless this claim's is a success.
+    private func result<Value: ClaimResult>(
+        of method: String, _ driver: String, _ claim: ClaimRecord, as type: Value.Type
+    ) async throws(VolumeError) -> Value {
+        let bytes = try await call(method, driver, claim)
+        let entries: [MapEntry<Value>]
+        do { entries = try RepeatedMessage<MapEntry<Value>>(proto: bytes).values } catch {
             throw VolumeError("invalid response from driver \(driver): \(error.message)")
         }
-        guard let result = response.claims[claim.uid] else {
-            throw VolumeError("NodeUnprepareResources skipped 1 ResourceClaims")
+        guard let result = entries.last(where: { $0.key == claim.uid })?.value else {
+            throw VolumeError("\(method) skipped 1 ResourceClaims")
         }
-        if !result.error.isEmpty {
-            throw VolumeError("NodeUnprepareResources failed for ResourceClaim \(claim.name): \(result.error)")
-        }
+        if result.error.isEmpty { return result }
+        throw VolumeError("\(method) failed for ResourceClaim \(claim.name): \(result.error)")
     }
 }

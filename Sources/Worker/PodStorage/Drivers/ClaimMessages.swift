@@ -35,48 +35,34 @@ package struct PreparedDevice: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// The response to `NodePrepareResources`, by the claim's uid.
-struct PrepareResourcesResponse: ProtobufMessage {
-    struct ClaimResult: ProtobufMessage {
-        var devices: [PreparedDevice] = []
-        var error = ""
+/// A driver's result for one claim.
+protocol ClaimResult: ProtobufMessage {
+    /// Empty for a success.
+    var error: String { get }
+}
 
-        mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-            switch reader.field {
-            case 1: devices.append(try PreparedDevice(proto: reader.slice()))
-            case 2: error = try reader.string()
-            default: break
-            }
-        }
-    }
-    var claims: [String: ClaimResult] = [:]
+struct PrepareResult: ClaimResult {
+    var devices: [PreparedDevice] = []
+    var error = ""
 
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-        guard reader.field == 1 else { return }
-        let entry = try MapEntry<ClaimResult>(proto: reader.slice())
-        claims[entry.key] = entry.value
+        switch reader.field {
+        case 1: devices.append(try PreparedDevice(proto: reader.slice()))
+        case 2: error = try reader.string()
+        default: break
+        }
     }
 }
 
-/// The response to `NodeUnprepareResources`, by the claim's uid.
-struct UnprepareResourcesResponse: ProtobufMessage {
-    struct ClaimResult: ProtobufMessage {
-        var error = ""
-        mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-            if reader.field == 1 { error = try reader.string() }
-        }
-    }
-    var claims: [String: ClaimResult] = [:]
-
+struct UnprepareResult: ClaimResult {
+    var error = ""
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-        guard reader.field == 1 else { return }
-        let entry = try MapEntry<ClaimResult>(proto: reader.slice())
-        claims[entry.key] = entry.value
+        if reader.field == 1 { error = try reader.string() }
     }
 }
 
 /// One entry of a protobuf map from strings to messages.
-private struct MapEntry<Value: ProtobufMessage>: ProtobufMessage {
+struct MapEntry<Value: ProtobufMessage>: ProtobufMessage {
     var key = ""
     var value = Value()
 

@@ -60,17 +60,10 @@ struct PluginDevice: ProtobufMessage {
         case 1: id = try reader.string()
         case 2: isHealthy = try reader.string() == "Healthy"
         case 3:
-            let numbers = try RepeatedMessage<NUMANode>(proto: reader.slice()).values.map(\.value)
+            // A message without a number means NUMA node 0.
+            let numbers = try RepeatedMessage<WrappedInt>(proto: reader.slice()).values.map(\.value)
             nodes = NUMAMask(numbers.map { Int(clamping: $0) })
         default: break
-        }
-    }
-
-    /// A message without a number means NUMA node 0.
-    private struct NUMANode: ProtobufMessage {
-        var value: Int64 = 0
-        mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-            if reader.field == 1 { value = try reader.int64() }
         }
     }
 }
