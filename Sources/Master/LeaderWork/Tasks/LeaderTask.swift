@@ -2,6 +2,7 @@
 // these tasks as Raft leadership changes. The store ignores writes from an ended term, so a task that stops late does
 // no harm.
 import API
+import NIOPosix
 import Raft
 import Synchronization
 
@@ -108,4 +109,12 @@ package final class RestartableTask: Sendable {
     }
 
     package func end() { task.withLock { $0.take() }?.cancel() }
+}
+
+/// Runs work that may block for long on a new thread, because no shared thread has that time to spare.
+package func onOwnThread<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) async throws -> Value {
+    let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
+    thread.start()
+    defer { thread.shutdownGracefully { _ in } }
+    return try await thread.runIfActive(work)
 }

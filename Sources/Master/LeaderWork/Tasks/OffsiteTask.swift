@@ -3,7 +3,6 @@ import API
 import KVCore
 import KVReplica
 import Logging
-import NIOPosix
 import NetHTTP
 import Operations
 import System
@@ -33,12 +32,8 @@ package final class OffsiteTask: LeaderTask {
                 pauseSeconds = 5
                 continue
             }
-            // A backup may take an hour, which no shared thread has to spare.
-            let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
-            thread.start()
-            defer { thread.shutdownGracefully { _ in } }
             do {
-                let output: String = try await thread.runIfActive {
+                let output: String = try await onOwnThread {
                     try Subprocess.run(self.command, timeoutSeconds: Self.secondsMax)
                 }
                 logger.notice("offsite backup: \(output.split(byte: "\n").joined(separator: "; "))")

@@ -8,7 +8,6 @@ import KVReplica
 import LeaderWork
 import Logging
 import MasterSetup
-import NIOPosix
 import Operations
 import Polling
 import Synchronization
@@ -105,11 +104,8 @@ package final class BackupTrials: Sendable {
 
     /// Runs one trial; nil if it passes. The settings have credentials, so they go to the standard input.
     private func failure(with settings: OffsiteSettings) async -> String? {
-        let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
-        thread.start()
-        defer { thread.shutdownGracefully { _ in } }
         do {
-            let result: (status: Int32, output: [UInt8], errors: String) = try await thread.runIfActive { [command] in
+            let result: (status: Int32, output: [UInt8], errors: String) = try await onOwnThread { [command] in
                 try Subprocess.runWithInput(
                     command, input: settings.tree.serialized(), variables: [:], timeoutSeconds: Self.secondsMax)
             }

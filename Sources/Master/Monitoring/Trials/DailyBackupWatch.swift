@@ -3,7 +3,6 @@
 import Health
 import LeaderWork
 import Logging
-import NIOPosix
 import Synchronization
 import System
 
@@ -32,11 +31,8 @@ package final class DailyBackupWatch: Sendable {
     package func stop() { task.end() }
 
     private func look() async {
-        let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
-        thread.start()
-        defer { thread.shutdownGracefully { _ in } }
         do {
-            let text: String? = try await thread.runIfActive { [file] in
+            let text: String? = try await onOwnThread { [file] in
                 Files.exists(file) ? try Files.text(file) : nil
             }
             guard let result = text?.filter({ !$0.isWhitespace }) else { return }

@@ -4,7 +4,6 @@ import API
 import Health
 import LeaderWork
 import Logging
-import NIOPosix
 import Operations
 import Synchronization
 import System
@@ -43,11 +42,8 @@ package final class WayBackTrials: Sendable {
     package func stop() { task.end() }
 
     private func attempt() async -> TrialOutcome {
-        let thread: NIOThreadPool = NIOThreadPool(numberOfThreads: 1)
-        thread.start()
-        defer { thread.shutdownGracefully { _ in } }
         do {
-            let result: SubprocessResult = try await thread.runIfActive { [command] in
+            let result: SubprocessResult = try await onOwnThread { [command] in
                 try Subprocess.attempt(command, timeoutSeconds: Self.secondsMax)
             }
             if result.status == 0 { return .passed }
