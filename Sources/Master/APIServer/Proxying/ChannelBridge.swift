@@ -92,7 +92,8 @@ enum ChannelBridge {
         }
     }
 
-    private static func relay(_ stream: SPDYStream, to client: ChannelSocket, _ channel: UInt8, _ kubelet: SPDYSession) {
+    private static func relay(_ stream: SPDYStream, to client: ChannelSocket, _ channel: UInt8, _ kubelet: SPDYSession)
+    {
         stream.onReceive { bytes in
             client.send(bytes, on: channel)
             guard !client.socket.isWritable else { return }

@@ -154,7 +154,8 @@ struct KubeletDialer: Sendable {
         exchange.response.acceptWebSocket(subprotocol) {
             session.close()
         } then: { client in
-            ChannelBridge.forward(ChannelSocket(socket: client, isText: subprotocol.contains("base64.")), ports, session)
+            ChannelBridge.forward(
+                ChannelSocket(socket: client, isText: subprotocol.contains("base64.")), ports, session)
         }
     }
 

@@ -122,7 +122,8 @@ struct AccountTokenController: Sendable {
         if let cached = caches.serviceAccounts.get("\(token.target.namespace)/\(token.account)"), matchesToken(cached) {
             return cached
         }
-        let stored = try await leader.client.find(.serviceAccounts, namespace: token.target.namespace, name: token.account)
+        let stored = try await leader.client.find(
+            .serviceAccounts, namespace: token.target.namespace, name: token.account)
         return stored.map { Target($0) }.flatMap { matchesToken($0) ? $0 : nil }
     }
 

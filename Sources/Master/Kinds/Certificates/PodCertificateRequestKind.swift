@@ -126,7 +126,8 @@ struct PodCertificateStatusValidation {
         let (status, oldStatus) = (new["status"] ?? [:], old["status"] ?? [:])
         if Self.terminalConditionType(old) != nil {
             if status != oldStatus {
-                issues.invalidWithoutValue("status", "immutable after PodCertificateRequest is issued, denied, or failed")
+                issues.invalidWithoutValue(
+                    "status", "immutable after PodCertificateRequest is issued, denied, or failed")
             }
             return
         }

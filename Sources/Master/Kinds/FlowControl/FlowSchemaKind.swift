@@ -149,7 +149,8 @@ enum FlowSubject {
         guard field == "serviceAccount" else { return }
         if !name.isEmpty && name != "*" { issues.invalid(path["name"], .string(name), Names.dnsSubdomain(name)) }
         let namespace = value[text: "namespace"]
-        issues.requireName(path["namespace"], namespace, Names.label, missing: "must specify namespace for service account")
+        issues.requireName(
+            path["namespace"], namespace, Names.label, missing: "must specify namespace for service account")
     }
 }
 

@@ -197,7 +197,9 @@ struct ServiceValidation {
     /// capital letter.
     private func validateSourceRanges(_ issues: inout Issues) {
         let ranges = (spec["loadBalancerSourceRanges"]?.elements ?? []).map { ($0.string ?? "").trimmedSpace }
-        let oldRanges = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map { ($0.string ?? "").trimmedSpace }
+        let oldRanges = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map {
+            ($0.string ?? "").trimmedSpace
+        }
         let isWrongType = type != "LoadBalancer"
         if !ranges.isEmpty {
             let path: FieldPath = "spec.LoadBalancerSourceRanges"

@@ -58,7 +58,8 @@ package final class LinkLossMonitor {
             return reply.structure(ifinfomsg.self).flatMap {
                 isForOwnDevice || $0.ifi_flags & UInt32(IFF_UP) == 0 ? UInt32(bitPattern: $0.ifi_index) : nil
             }
-        case Int(RTM_NEWNEIGH), Int(RTM_DELNEIGH): return reply.structure(ndmsg.self).map { UInt32(bitPattern: $0.ndm_ifindex) }
+        case Int(RTM_NEWNEIGH), Int(RTM_DELNEIGH):
+            return reply.structure(ndmsg.self).map { UInt32(bitPattern: $0.ndm_ifindex) }
         case Int(RTM_DELADDR): return reply.structure(ifaddrmsg.self)?.ifa_index
         case Int(RTM_DELROUTE):
             return reply.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)].map(Links.parseUInt32)

@@ -181,7 +181,8 @@ extension Links {
         request.append(structure: header)
         return try socket.dump(request, "list routes").compactMap { reply in
             guard let message = reply.structure(rtmsg.self) else { return nil }
-            return isWanted(message) ? read(message.rtm_dst_len, reply.attributes(after: MemoryLayout<rtmsg>.size)) : nil
+            return isWanted(message)
+                ? read(message.rtm_dst_len, reply.attributes(after: MemoryLayout<rtmsg>.size)) : nil
         }
     }
 }

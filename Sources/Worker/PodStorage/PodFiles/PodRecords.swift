@@ -44,7 +44,7 @@ package struct PodRecords: Sendable {
     /// Returns the UIDs of the pods whose directory has a record of this node.
     package func uids() throws(FileError) -> [String] {
         guard Files.isDirectory(podsDirectory) else { return [] }
-        try Files.list(podsDirectory).filter { readRecord($0)?["node"]?.string == nodeName }
+        return try Files.list(podsDirectory).filter { readRecord($0)?["node"]?.string == nodeName }
     }
 
     /// A pod's record; nil if it is missing or damaged, so that a damaged one does not hide those of other pods.
