@@ -41,10 +41,6 @@ package struct AdmissionSubject: Sendable {
         RequestShape(operation, resource, subresource: subresource, isInNamespace: !namespace.isEmpty)
     }
 
-    /// Whether the request is for an admission configuration. These skip all webhooks and policies, so that a broken
-    /// one can be repaired.
-    var isExempt: Bool { resource.group == "admissionregistration.k8s.io" }
-
     /// Builds the AdmissionRequest for the matched kind, without its objects and UID.
     func request(_ match: MatchedKind) -> JSON {
         var request: JSON = ["kind": Self.json(match.kind), "resource": Self.json(match.resource)]
