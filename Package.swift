@@ -307,7 +307,7 @@ let package = Package(
         module(
             "Sources/Worker/NodeTrials",
             uses: """
-                API CLinux Fencing Health KernelNetwork Kubelet NetBalancer NetDNS NetHTTP NetPKI NodeSetup Polling
+                API Fencing Health KernelNetwork Kubelet NetBalancer NetDNS NetHTTP NetPKI NodeHost NodeSetup Polling
                 ServiceRules System Logging NIOCore NIOPosix
                 """),
         module(
