@@ -54,7 +54,8 @@ import Testing
 
     func ask(_ name: String, _ type: UInt16 = DNSType.a) throws -> DNSResponse? {
         let question = DNSQuestion(name: try #require(DNSName(name)), type: type)
-        if case .answer(let response) = try Self.zone().answer(question) { return response }
+        var zone = try Self.zone()
+        if case .answer(let response) = zone.answer(question) { return response }
         return nil
     }
 
@@ -129,14 +130,16 @@ import Testing
         var zone = try Self.zone()
         zone.set(slice: nil, replacing: SliceRecord(Self.slices[0]), key: "prod/\(Self.slices[0].name)")
         let question = DNSQuestion(name: try name("5.1.244.10.in-addr.arpa"), type: DNSType.ptr)
-        #expect(zone.answer(question) == .notInZone)
+        let answer = zone.answer(question)
+        #expect(answer == .notInZone)
     }
 
     @Test func `an external name is an alias that is followed, inside the zone and out of it`() throws {
         let alias = DNSData.cname(try name("example.org"))
         #expect(try data("out.prod.svc.cluster.local", DNSType.cname) == [alias])
         let question = DNSQuestion(name: try name("out.prod.svc.cluster.local"), type: DNSType.a)
-        guard case .alias(let aliases, let target) = try Self.zone().answer(question) else {
+        var zone = try Self.zone()
+        guard case .alias(let aliases, let target) = zone.answer(question) else {
             Issue.record("the alias is not followed")
             return
         }

@@ -1,5 +1,6 @@
 // Resolves one DNS query: from the cluster's zone, from the cache, or from upstream servers. Everything runs on one
-// event loop, except the arrival of upstream responses.
+// event loop, except the arrival of upstream responses. When queries arrive faster than they are answered, they wait in
+// a queue in which clients take turns, and not in the socket's buffer, which one client could fill.
 import NIOCore
 import NetDNS
 import Synchronization
@@ -7,7 +8,7 @@ import Synchronization
 /// A query, with its client and the way to reply.
 struct DNSRequest: Sendable {
     var query: DNSQuery
-    /// The client's address, for sharing the slots for forwarded queries fairly.
+    /// The client's address, for sharing the loop and the slots for forwarded queries fairly.
     var client: String
     var overTCP: Bool
     var reply: @Sendable ([UInt8]) -> Void
@@ -26,6 +27,18 @@ final class DNSResolver: Sendable {
     /// How long a stopping server waits for pending answers.
     static let drainWaitMax = TimeAmount.seconds(1)
 
+    /// After so much work on queries the resolver pauses, and the loop reads its sockets.
+    private static let sliceTime: TimeAmount = .milliseconds(1)
+    private static let pauseTime: TimeAmount = .microseconds(50)
+    /// The limit on waiting queries. A client that has used its share of it gets SERVFAIL.
+    private static let backlogMax: Int = 16_384
+
+    private struct Backlog {
+        var queue: FairQueue<DNSRequest> = FairQueue(limit: DNSResolver.backlogMax)
+        /// The time spent on queries since the last pause. The resolver is paused while it is `sliceTime` or more.
+        var spent: TimeAmount = .zero
+    }
+
     private static let headerBytes = 12
     /// The QR bit in the third byte of the header, which is set in responses.
     private static let responseFlag: UInt8 = 0x80
@@ -34,6 +47,7 @@ final class DNSResolver: Sendable {
     private let forwarder: DNSForwarder
     private let loop: any EventLoop
     private let cache = Mutex(AnswerCache())
+    private let backlog: Mutex<Backlog> = Mutex(Backlog())
     let additions: Mutex<DNSAdditions> = Mutex(DNSAdditions())
     /// The number of unanswered questions.
     private let pendingCount = Atomic(0)
@@ -71,10 +85,29 @@ final class DNSResolver: Sendable {
             request.replyWithError(DNSCode.badVersion)
         } else if query.question.class != 1 {
             request.replyWithError(DNSCode.refused)
+        } else if backlog.withLock({ $0.queue.add(request, from: client) }) {
+            serveBacklog()
         } else {
-            resolve(request)
+            request.replyWithError(DNSCode.serverFailure)
         }
         return true
+    }
+
+    /// Resolves waiting queries until none is left or the slice is used up. In a pause it does nothing.
+    private func serveBacklog() {
+        while let request = backlog.withLock({ $0.spent < Self.sliceTime ? $0.queue.take() : nil }) {
+            let start = NIODeadline.now()
+            resolve(request)
+            let spent = backlog.withLock { backlog in
+                backlog.spent += .now() - start
+                return backlog.spent
+            }
+            guard spent >= Self.sliceTime else { continue }
+            loop.scheduleTask(in: Self.pauseTime) { [self] in
+                backlog.withLock { $0.spent = .zero }
+                serveBacklog()
+            }
+        }
     }
 
     /// Empties the cache.
@@ -89,7 +122,7 @@ final class DNSResolver: Sendable {
     }
 
     private func resolve(_ request: DNSRequest) {
-        switch zone.answer(request.query.question) {
+        switch zone.answer(request.query.question, bytesMax: request.bytesMax) {
         case .answer(let response): request.answer(response)
         // `aliases` are CNAME records that lead to `target`, a name outside the zone.
         case .alias(let aliases, let target): resolveAlias(aliases, to: target, request)

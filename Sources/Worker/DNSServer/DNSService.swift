@@ -33,6 +33,8 @@ package struct DNSConfiguration: Sendable {
 
 package final class DNSService: Sendable {
     static let connectionsMax = 1000
+    /// The datagrams that are read between two slices of the resolver's work: far more than one slice answers.
+    private static let datagramsPerRead: UInt = 512
 
     private let configuration: DNSConfiguration
     private let forwarder: DNSForwarder
@@ -97,6 +99,7 @@ package final class DNSService: Sendable {
     private static func udpBootstrap(_ loop: any EventLoop, _ resolver: DNSResolver) -> DatagramBootstrap {
         DatagramBootstrap(group: loop)
             .channelOption(.socketOption(.so_reuseaddr), value: 1)
+            .channelOption(.maxMessagesPerRead, value: datagramsPerRead)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(DNSDatagramHandler(resolver))

@@ -33,11 +33,11 @@ package final class SharedZone: Sendable {
     package var waitingCount: Int { state.withLock { $0.waiting.count } }
 
     /// The answer to a question; nil if it concerns the zone and the watches have not synced yet.
-    func answer(_ question: DNSQuestion) -> ZoneAnswer? {
+    func answer(_ question: DNSQuestion, bytesMax: Int) -> ZoneAnswer? {
         state.withLock { state in
             guard state.isComplete || !state.zone.dependsOnRecords(question) else { return nil }
             state.counter = (state.counter + 1) & 0xffff
-            return state.zone.answer(question, rotateBy: state.counter)
+            return state.zone.answer(question, rotateBy: state.counter, bytesMax: bytesMax)
         }
     }
 

@@ -16,6 +16,8 @@ package struct Zone: Sendable {
     package static let secondsToLive: UInt32 = 5
     /// The maximum length of a chain of Services that are aliases of each other.
     static let aliasesMax = 8
+    /// The size of an A record whose name is a pointer. Among the many records of one name, none is smaller.
+    private static let recordBytesMin: Int = 16
 
     /// The cluster domain, such as `cluster.local`.
     let origin: DNSName
@@ -23,6 +25,8 @@ package struct Zone: Sendable {
     let servers: [HostAddress]
     /// The Services by key, which is `namespace/name`.
     var services: [String: ServiceRecord] = [:]
+    /// The records of the Services that were asked for since their last change, by key.
+    var prepared: [String: ServiceNames] = [:]
     /// The EndpointSlices, by Service key and then by slice key.
     private var slices: [String: [String: SliceRecord]] = [:]
     /// The keys of the Services that have each cluster IP, for reverse lookups.
@@ -86,6 +90,7 @@ package struct Zone: Sendable {
     private mutating func change(services keys: Set<String>, _ apply: (inout Zone) -> Void) {
         for key in keys { updateReverseNames(key, isAdded: false) }
         apply(&self)
+        for key in keys { prepared[key] = nil }
         for key in keys { updateReverseNames(key, isAdded: true) }
         serial &+= 1
     }
@@ -118,18 +123,21 @@ package struct Zone: Sendable {
         question.name.labels(below: origin) != nil || Self.reverseAddress(question.name) != nil
     }
 
-    /// Answers a question. The records are rotated by `rotation`, for round-robin load balancing.
-    package func answer(_ question: DNSQuestion, rotateBy rotation: Int = 0) -> ZoneAnswer {
+    /// Answers a question. The records are rotated by `rotation`, for round-robin load balancing. Of those that
+    /// cannot fit into `bytesMax`, most are left out; enough remain that the encoded response is marked as truncated.
+    package mutating func answer(
+        _ question: DNSQuestion, rotateBy rotation: Int = 0, bytesMax: Int = 65535
+    ) -> ZoneAnswer {
         if let address = Self.reverseAddress(question.name) { return answerReverseLookup(question, address) }
         guard question.name.labels(below: origin) != nil else { return .notInZone }
         var (name, aliases): (DNSName, [DNSRecord]) = (question.name, [])
         // Follow CNAME records while they stay in the zone. `lookup` returns nil if the name does not exist.
         while let labels = name.labels(below: origin) {
-            guard let records = lookup(labels, for: question.type) else {
+            guard let records = lookup(labels) else {
                 return .answer(negativeResponse(DNSCode.nameError, after: aliases))
             }
-            let matching = records.filter { $0.type == question.type || question.type == DNSType.any }
-            if matching.isEmpty, case .cname(let target)? = records.first(where: { $0.type == DNSType.cname }) {
+            let matching = records[question.type]
+            if matching.isEmpty, case .cname(let target)? = records[DNSType.cname].first {
                 guard aliases.count < Self.aliasesMax else {
                     return .answer(DNSResponse(code: DNSCode.serverFailure, answers: aliases))
                 }
@@ -139,8 +147,10 @@ package struct Zone: Sendable {
             }
             if matching.isEmpty { return .answer(negativeResponse(DNSCode.noError, after: aliases)) }
             let start = rotation % matching.count
-            let rotated = (matching[start...] + matching[..<start]).map { record(name, $0) }
-            return .answer(DNSResponse(answers: aliases + rotated, additional: targets(of: matching)))
+            let count = min(matching.count, bytesMax / Self.recordBytesMin)
+            let rotated = (start..<start + count).map { matching[$0 % matching.count] }
+            let additional = count < matching.count ? [] : targets(of: matching)
+            return .answer(DNSResponse(answers: aliases + rotated.map { record(name, $0) }, additional: additional))
         }
         return .alias(aliases, to: name)
     }
@@ -150,7 +160,7 @@ package struct Zone: Sendable {
     }
 
     /// Returns the address records of SRV and NS targets for the additional section, which saves the client a query.
-    private func targets(of records: [DNSData]) -> [DNSRecord] {
+    private mutating func targets(of records: [DNSData]) -> [DNSRecord] {
         var seen: Set<DNSName> = []
         return records.flatMap { data -> [DNSRecord] in
             let target: DNSName
@@ -159,9 +169,8 @@ package struct Zone: Sendable {
             default: return []
             }
             guard seen.insert(target).inserted, let labels = target.labels(below: origin) else { return [] }
-            return (lookup(labels, for: DNSType.a) ?? []).filter { [DNSType.a, DNSType.aaaa].contains($0.type) }.map {
-                record(target, $0)
-            }
+            let found = lookup(labels) ?? RecordSet()
+            return (found[DNSType.a] + found[DNSType.aaaa]).map { record(target, $0) }
         }
     }
 
