@@ -46,6 +46,18 @@ package struct ViewReader: ObjectReader {
         }
         return items
     }
+
+    package func changes(of resource: GroupVersionResource, since cursor: inout ChangeCursor) -> [ChangedObject]? {
+        guard let schema = schema.resource(resource) else { return nil }
+        let prefix = Key(StoreKey.prefix(resource))
+        return cursor.advance(to: view, prefix: prefix).map { key in
+            let record = view.stored(key)
+            let object = record.flatMap { trees.tree($0, schema, view) }
+            // The encryption key may arrive later.
+            if record != nil, case .none = object { cursor.reportAgain(key) }
+            return (String(decoding: key.bytes.dropFirst(prefix.bytes.count), as: UTF8.self), object)
+        }
+    }
 }
 
 /// Parsed trees by key and revision.
