@@ -89,6 +89,7 @@ package final class APIServer: HTTPService {
     let metrics: ServerMetrics
     /// Connects to kubelets; nil if the configuration has no `kubelet`.
     let kubelets: KubeletDialer?
+    let recentUsage: RecentUsage = RecentUsage()
     /// Finds servers behind Services for calls of this master.
     package var services: any ServiceResolver { clusterServices }
     let clusterServices: ClusterServices

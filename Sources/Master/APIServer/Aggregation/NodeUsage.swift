@@ -12,8 +12,11 @@ package struct NodeUsage: Sendable {
     package private(set) var pods: [String: JSON] = [:]
     /// The CPU rates were measured within so many seconds.
     let windowSeconds: Int64
+    /// When the kubelet answered, in seconds since 1970.
+    package let readAt: Double
 
-    package init(_ summary: JSON) {
+    package init(_ summary: JSON, readAt: Double) {
+        self.readAt = readAt
         windowSeconds = summary["node", "cpu", "windowSeconds"]?.int ?? Self.stockWindowSeconds
         node = Self.usage(summary["node"] ?? [:])
         for pod in summary["pods"]?.elements ?? [] {

@@ -35,19 +35,19 @@ extension APIServer {
     }
 
     private func respondNodeUsage(
-        _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: any ObjectReader
+        _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: ViewReader
     ) async throws(StatusError) {
         let nodes = try selectedObjects(exchange, .nodes, reader)
         let usageByNode = await fetchUsage(of: nodes, kubelets)
         let items = nodes.compactMap { node -> JSON? in
             guard let usage = usageByNode[node.name], let figures = usage.node else { return .none }
-            return Self.metricsObject(node, "NodeMetrics", ["usage": figures], window: usage.windowSeconds)
+            return Self.metricsObject(node, "NodeMetrics", ["usage": figures], from: usage)
         }
         try sendMetrics(exchange, items, "NodeMetrics")
     }
 
     private func respondPodUsage(
-        _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: any ObjectReader
+        _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: ViewReader
     ) async throws(StatusError) {
         let pods = try selectedObjects(exchange, .pods, reader).filter { $0["status", "phase"]?.string == "Running" }
         let names = Set(pods.compactMap { $0["spec", "nodeName"]?.string }).sorted()
@@ -56,7 +56,7 @@ extension APIServer {
         let items = pods.compactMap { pod -> JSON? in
             guard let node = usageByNode[pod["spec", "nodeName"]?.string ?? ""] else { return .none }
             return node.pods["\(pod.namespace)/\(pod.name)"].map {
-                Self.metricsObject(pod, "PodMetrics", ["containers": $0], window: node.windowSeconds)
+                Self.metricsObject(pod, "PodMetrics", ["containers": $0], from: node)
             }
         }
         try sendMetrics(exchange, items, "PodMetrics")
@@ -64,27 +64,28 @@ extension APIServer {
 
     /// The objects that the request selects.
     private func selectedObjects(
-        _ exchange: Exchange, _ resource: GroupVersionResource, _ reader: any ObjectReader
+        _ exchange: Exchange, _ resource: GroupVersionResource, _ reader: ViewReader
     ) throws(StatusError) -> [JSON] {
         if !exchange.path.name.isEmpty {
             return reader.get(resource, namespace: exchange.path.scope, name: exchange.path.name).map { [$0] } ?? []
         }
-        let selector = try LabelSelector(exchange.query("labelSelector") ?? "")
-        guard let schema = catalogue.current.schema.resource(resource) else { throw Status.unknownResource() }
-        let fields = try FieldSelector(exchange.query("fieldSelector") ?? "", for: schema)
-        return reader.list(resource, namespace: exchange.path.scope)
-            .filter { selector.matches($0.labels) && fields.matches($0) }
+        guard let schema = reader.schema.resource(resource) else { throw Status.unknownResource() }
+        let filter = try ObjectFilter(
+            labels: exchange.query("labelSelector") ?? "", fields: exchange.query("fieldSelector") ?? "", name: nil,
+            schema)
+        let found = try ListScan(reader.view, schema, exchange.path.scope, filter).run()
+        return StoredObject.trees(found.objects.map(\.stored), schema).compactMap { $0 }
     }
 
     /// Builds the NodeMetrics or PodMetrics of `object`. The members of `usage` are copied to its top level.
-    private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON, window: Int64) -> JSON {
+    private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON, from node: NodeUsage) -> JSON {
         let now = JSON.string(Timestamp.text(Timestamp.nowSeconds()))
         var metadata: JSON = ["name": .string(object.name), "creationTimestamp": now]
         if !object.namespace.isEmpty { metadata["namespace"] = .string(object.namespace) }
         if !object.labels.isEmpty { metadata["labels"] = object["metadata", "labels"] }
         var item: JSON = [
-            "kind": .string(kind), "apiVersion": "metrics.k8s.io/v1beta1", "metadata": metadata, "timestamp": now,
-            "window": .string("\(window)s")
+            "kind": .string(kind), "apiVersion": "metrics.k8s.io/v1beta1", "metadata": metadata,
+            "timestamp": .string(Timestamp.text(node.readAt)), "window": .string("\(node.windowSeconds)s")
         ]
         for member in usage.object ?? [:] { item[member.key] = member.value }
         return item
@@ -119,23 +120,25 @@ extension APIServer {
                 // At the limit, waits for one query to finish before it starts the next.
                 if i >= Self.concurrentKubeletsMax, let (name, usage) = await group.next() { usageByNode[name] = usage }
                 guard let endpoint = kubelets.endpoint(of: node) else { continue }
-                group.addTask { [logger] in
-                    let request = HTTPClientRequest(
-                        method: "GET", endpoint: endpoint, target: "/stats/summary", timeout: Self.summaryTimeout)
-                    do {
-                        let response = try await kubelets.http.send(request)
-                        guard response.status == 200, let json = Wire.parse(response.body) else {
-                            return (node.name, nil)
-                        }
-                        return (node.name, NodeUsage(json))
-                    } catch {
-                        logger.info("failed to get usage from the kubelet of \(node.name): \(error)")
-                        return (node.name, nil)
-                    }
+                group.addTask { [self, name = node.name] in
+                    (name, await recentUsage.usage(of: name) { await self.readUsage(of: name, at: endpoint, kubelets) })
                 }
             }
             for await (name, usage) in group { usageByNode[name] = usage }
             return usageByNode
+        }
+    }
+
+    private func readUsage(of node: String, at endpoint: HTTPEndpoint, _ kubelets: KubeletDialer) async -> NodeUsage? {
+        let request = HTTPClientRequest(
+            method: "GET", endpoint: endpoint, target: "/stats/summary", timeout: Self.summaryTimeout)
+        do {
+            let response = try await kubelets.http.send(request)
+            guard response.status == 200, let json = Wire.parse(response.body) else { return nil }
+            return NodeUsage(json, readAt: Timestamp.nowSeconds())
+        } catch {
+            logger.info("failed to get usage from the kubelet of \(node): \(error)")
+            return nil
         }
     }
 }

@@ -12,15 +12,18 @@ struct AutoscalerLoops: ControllerArea {
         let served = setup.options.served
         let settings: AutoscalerSettings = setup.options.settings.autoscaler
         self.caches = caches
-        let memory = Locked<[String: AutoscalerMemory]>([:])
+        let memory = Locked(AutoscalerMemory())
         let seed = { @Sendable () -> [String] in
             // The history of an earlier term lacks what other leaders have recommended since.
-            memory.withLock { $0 = [:] }
+            memory.withLock { $0 = AutoscalerMemory() }
             return caches.autoscalers.keys
         }
         autoscalers = Loop("horizontal-pod-autoscaler", setup, seed: seed) { key, leader in
             guard let autoscaler = caches.autoscalers.get(key) else {
-                memory.withLock { $0[key] = nil }
+                memory.withLock { memory in
+                    memory.histories[key] = nil
+                    memory.selectors.set(nil, of: key)
+                }
                 return ReconcileResult()
             }
             let round = AutoscalerRound(
@@ -40,12 +43,12 @@ struct AutoscalerLoops: ControllerArea {
     }
 }
 
-/// The state that is kept between two reconciliations of an autoscaler.
+/// The state that is kept between two reconciliations of each autoscaler.
 struct AutoscalerMemory: Sendable {
-    /// The recent recommendations and size changes, for the stabilization windows and scaling policies.
-    var history = ScalingHistory()
-    /// The pod selector of the autoscaler's target in the last reconciliation.
-    var selector = LabelSelector.nothing
+    /// The recent recommendations and size changes, for the stabilization windows and scaling policies, by key.
+    var histories: [String: ScalingHistory] = [:]
+    /// The pod selectors of the targets in the last reconciliation.
+    var selectors: AutoscalerSelectors = AutoscalerSelectors()
 }
 
 /// One reconciliation of one autoscaler.
@@ -53,7 +56,7 @@ private struct AutoscalerRound {
     let autoscaler: JSON
     let settings: AutoscalerSettings
     let caches: Caches
-    let memory: Locked<[String: AutoscalerMemory]>
+    let memory: Locked<AutoscalerMemory>
     let leader: ActingLeader
     /// Reads the `scale` subresource of the target.
     let scales: ScaleReader
@@ -64,13 +67,13 @@ private struct AutoscalerRound {
         var initialPlan = AutoscalerPlan(autoscaler, now: leader.now(), settings)
         let target: ScaleTarget
         do throws(StatusError) { target = try await findTarget() } catch {
-            rememberSelector(.nothing)
+            rememberSelector(nil)
             return await leader.perform(initialPlan.reportMissingTarget(error.message))
         }
         let metrics = initialPlan.needsMetrics(target) ? await outcomes(target) : .success([])
         let (decided, rescale) = memory.withLock { [initialPlan, key = autoscaler.key] memory in
             var plan = initialPlan
-            let rescale = plan.decide(target, metrics, &memory[key, default: AutoscalerMemory()].history)
+            let rescale = plan.decide(target, metrics, &memory.histories[key, default: ScalingHistory()])
             return (plan, rescale)
         }
         var plan = decided
@@ -80,15 +83,15 @@ private struct AutoscalerRound {
         let refusal = result.failures.first?.error
         if refusal == nil {
             memory.withLock { [key = autoscaler.key, now = plan.now] in
-                $0[key]?.history.recordScale(from: target.replicas, to: rescale.replicas, now: now)
+                $0.histories[key]?.recordScale(from: target.replicas, to: rescale.replicas, now: now)
             }
         }
         result.merge(await leader.perform(plan.finish(rescale, refusal: refusal)))
         return result
     }
 
-    private func rememberSelector(_ selector: LabelSelector) {
-        memory.withLock { [key = autoscaler.key] in $0[key, default: AutoscalerMemory()].selector = selector }
+    private func rememberSelector(_ selector: LabelSelector?) {
+        memory.withLock { [key = autoscaler.key] in $0.selectors.set(selector, of: key) }
     }
 
     private func findTarget() async throws(StatusError) -> ScaleTarget {
@@ -114,7 +117,7 @@ private struct AutoscalerRound {
                 let text = "unable to get pods while calculating replica count: \(error.message)"
                 return .success(sources.map { evaluator.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
             }
-            try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors)
+            try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors(pods))
             evaluator = MetricEvaluator(
                 target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now(), settings)
         } catch {
@@ -126,12 +129,9 @@ private struct AutoscalerRound {
         return .success(outcomes)
     }
 
-    /// The pod selectors of the other autoscalers in the namespace, by key.
-    private var otherSelectors: [String: LabelSelector] {
-        let (ownKey, prefix) = (autoscaler.key, autoscaler.namespace + "/")
-        let selectors = memory.withLock { memory in
-            memory.filter { $0.key != ownKey && $0.key.hasPrefix(prefix) }.mapValues(\.selector)
-        }
+    /// The pod selectors of the other autoscalers that may select one of these pods, by key.
+    private func otherSelectors(_ pods: [JSON]) -> [String: LabelSelector] {
+        let selectors = memory.withLock { $0.selectors.others(than: autoscaler.key, maybeSelecting: pods) }
         return selectors.filter { caches.autoscalers.get($0.key) != nil }
     }
 }
