@@ -2,6 +2,25 @@ import API
 import Controllers
 import Testing
 
+/// Everything that policies can refer to.
+struct PolicyPeers {
+    var pods: [String: [PolicyPod]] = [:]
+    var namespaces: [String: [String: String]] = [:]
+    var api: APIServerService?
+}
+
+extension PolicyPlan {
+    /// A plan that computes everything at once.
+    init(_ policies: [JSON], _ peers: PolicyPeers) {
+        self.init()
+        for (name, pods) in peers.pods { set(pods: pods, key: name, in: name) }
+        for (name, labels) in peers.namespaces { set(labels: labels, of: name) }
+        for (name, own) in Dictionary(grouping: policies, by: \.namespace) { set(policies: own, of: name) }
+        set(api: peers.api)
+        compile()
+    }
+}
+
 struct NetworkPolicyTests {
     private static func view(
         _ name: String, _ address: String, on node: String, _ labels: JSON, namespace: String = "shop",
@@ -145,11 +164,11 @@ struct NetworkPolicyTests {
         let wanted = firewalls([
             "podSelector": [:], "ingress": [["from": [["podSelector": [:]]], "ports": [["port": 1]]]]
         ])
-        let made = PolicyLoop.changes(wanted, [])
+        let made = PolicyLoop.changes(wanted.mapValues(\.data), [])
         #expect(made.count == 2)
         guard case .create(_, let map)? = made.first else { return #expect(Bool(false)) }
         #expect(PodFirewall(map) == wanted["w1"])
-        #expect(PolicyLoop.changes(["w1": try #require(wanted["w1"])], [map]) == [])
+        #expect(PolicyLoop.changes(["w1": try #require(wanted["w1"]).data], [map]) == [])
         #expect(PolicyLoop.changes([:], [map]) == [.delete(.configMaps, Target(map), DeleteOptions())])
     }
 

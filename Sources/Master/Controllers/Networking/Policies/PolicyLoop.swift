@@ -5,22 +5,68 @@ import API
 
 package struct PolicyLoop: ControllerArea {
     private static let key = "all"
+    private static let dnsService: String = "kube-system/kube-dns"
+    private static let apiService: String = "default/kubernetes"
+
+    /// The objects that have changed in the caches since the plan last read them.
+    private struct Unread {
+        /// The namespace of each changed pod, by key.
+        var pods: [String: String] = [:]
+        /// The namespaces whose labels or policies have changed.
+        var namespaces: Set<String> = []
+    }
+
     private let caches: Caches
     private let loop: Loop
+    /// Nil if changes were not recorded, so that the plan must read everything.
+    private let unread: Locked<Unread?>
 
     init(_ setup: ControllerSetup) {
-        let caches = setup.caches
-        self.caches = caches
-        loop = Loop("network-policy-controller", setup, width: 1, seed: { [Self.key] }) { _, leader in
-            let policies = caches.networkPolicies.all
-            let configMaps = caches.podFirewalls.all
-            if policies.isEmpty && configMaps.isEmpty { return ReconcileResult() }
-            let plan: PolicyPlan = PolicyPlan(policies, policies.isEmpty ? PolicyPeers() : PolicyPeers(caches))
-            let warnings: [Change] = plan.closedNamespaces.sorted().compactMap { namespace in
-                Self.warning(about: policies.filter { $0.namespace == namespace })
-            }
-            return await leader.perform(apart: (Self.changes(plan.firewalls, configMaps) + warnings).map { [$0] })
+        let (caches, unread, plan) = (setup.caches, Locked<Unread?>(nil), Locked(PolicyPlan()))
+        (self.caches, self.unread) = (caches, unread)
+        let seed = { @Sendable () -> [String] in
+            unread.withLock { $0 = nil }
+            return [Self.key]
         }
+        loop = Loop("network-policy-controller", setup, width: 1, seed: seed) { _, leader in
+            let (wanted, closed) = plan.withLock { plan in
+                Self.update(&plan, unread, from: caches)
+                return (plan.data, plan.closedNamespaces)
+            }
+            let warnings = closed.sorted().compactMap { Self.warning(about: caches.networkPolicies.values("ns:\($0)")) }
+            return await leader.perform(apart: (Self.changes(wanted, caches.podFirewalls.all) + warnings).map { [$0] })
+        }
+    }
+
+    /// Passes the unread objects to the plan. Without policies, the plan is empty and no change is recorded.
+    private static func update(_ plan: inout PolicyPlan, _ unread: Locked<Unread?>, from caches: Caches) {
+        guard !caches.networkPolicies.isEmpty else {
+            unread.withLock { $0 = nil }
+            return plan = PolicyPlan()
+        }
+        // The plan depends on these caches also if no object is read now, so their gates must be open.
+        for gate in [caches.pods.gate, caches.namespaces.gate] { gate.noteRead() }
+        let recorded = unread.withLock { exchange(&$0, with: Unread()) }
+        if recorded == nil { plan = PolicyPlan() }
+        let changed = recorded ?? everything(in: caches)
+        // Pods come before policies, so that a new plan does not compare each pod with each policy.
+        for (key, namespace) in changed.pods {
+            plan.set(pods: caches.pods.get(key).map(PolicyPod.all) ?? [], key: key, in: namespace)
+        }
+        let dns = caches.services.get(dnsService).map { PolicyPod.all(dnsService: $0) } ?? []
+        plan.set(pods: dns, key: "Service \(dnsService)", in: "kube-system")
+        for name in changed.namespaces { plan.set(labels: caches.namespaces.get(name)?.labels, of: name) }
+        for name in changed.namespaces { plan.set(policies: caches.networkPolicies.values("ns:\(name)"), of: name) }
+        let (service, endpoints) = (caches.services.get(apiService), caches.endpoints.get(apiService))
+        plan.set(api: APIServerService(service: service, endpoints: endpoints))
+        plan.compile()
+    }
+
+    private static func everything(in caches: Caches) -> Unread {
+        let pods = caches.pods.all.map { ("\($0.namespace)/\($0.name)", $0.namespace) }
+        return Unread(
+            pods: Dictionary(uniqueKeysWithValues: pods),
+            namespaces: Set(caches.namespaces.keys + caches.networkPolicies.all.map(\.namespace)))
     }
 
     /// The event for the largest policy of a namespace whose rules do not fit.
@@ -37,13 +83,13 @@ package struct PolicyLoop: ControllerArea {
     }
 
     /// The changes after which each node with restricted pods has its current ConfigMap, and no other node has one.
-    /// `wanted` holds the compiled rules by node name, and `configMaps` the existing ConfigMaps with such rules.
-    package static func changes(_ wanted: [String: PodFirewall], _ configMaps: [JSON]) -> [Change] {
+    /// `wanted` holds each ConfigMap's data by node name, and `configMaps` the existing ConfigMaps with such rules.
+    package static func changes(_ wanted: [String: JSON], _ configMaps: [JSON]) -> [Change] {
         let configMapsByName = Dictionary(configMaps.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var changes: [Change] = []
         var names: Set<String> = []
-        for (node, firewall) in wanted.sorted(by: { $0.key < $1.key }) {
-            let (name, data) = (PodFirewall.name(of: node), firewall.data)
+        for (node, data) in wanted.sorted(by: { $0.key < $1.key }) {
+            let name = PodFirewall.name(of: node)
             names.insert(name)
             guard var map = configMapsByName[name] else {
                 changes.append(.create(.configMaps, makeConfigMap(name, data)))
@@ -71,21 +117,38 @@ package struct PolicyLoop: ControllerArea {
     }
 
     func registerHandlers() {
-        let enqueue: @Sendable () -> Void = { [loop] in loop.enqueue(Self.key) }
-        let enqueueIfAnyPolicy: @Sendable () -> Void = { [caches] in if !caches.networkPolicies.isEmpty { enqueue() } }
-        caches.networkPolicies.onChange { _, _, _ in enqueue() }
-        caches.podFirewalls.onChange { _, _, _ in enqueue() }
-        caches.pods.onChange { [caches] _, old, new in
-            if caches.networkPolicies.isEmpty { return }
+        caches.podFirewalls.onChange { [loop] _, _, _ in loop.enqueue(Self.key) }
+        caches.networkPolicies.onChange { _, old, new in
+            if let policy = new ?? old { record { $0.namespaces.insert(policy.namespace) } }
+            loop.enqueue(Self.key)
+        }
+        caches.pods.onChange { key, old, new in
             // `PolicyPod.all` extracts the fields of a pod that policies depend on.
-            if (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) { enqueue() }
+            guard needsChanges, (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) else { return }
+            record { $0.pods[key] = (new ?? old)?.namespace }
         }
-        caches.namespaces.onChange { _, old, new in if old?.labels != new?.labels { enqueueIfAnyPolicy() } }
-        // The rules also contain the addresses of the cluster's DNS and of the API server.
+        caches.namespaces.onChange { name, old, new in
+            if old?.labels != new?.labels { record { $0.namespaces.insert(name) } }
+        }
+        // The rules also contain the addresses of the cluster's DNS and of the API server, which each run reads.
         for cache in [caches.services, caches.endpoints] {
-            cache.onChange { key, _, _ in
-                if ["kube-system/kube-dns", "default/kubernetes"].contains(key) { enqueueIfAnyPolicy() }
-            }
+            cache.onChange { key, _, _ in if key == Self.dnsService || key == Self.apiService { record { _ in } } }
         }
+    }
+
+    /// Whether a change matters. Otherwise there is no policy, and the next plan reads everything.
+    private var needsChanges: Bool { unread.withLock { $0 != nil } || !caches.networkPolicies.isEmpty }
+
+    /// Notes a change, unless the next plan reads everything, and requests a run.
+    private func record(_ change: (inout Unread) -> Void) {
+        guard needsChanges else { return }
+        // Only the leader keeps the notes, because on another master no run would take them.
+        let isActive = loop.isActive
+        unread.withLock { unread in
+            guard var changed = unread.take(), isActive else { return }
+            change(&changed)
+            unread = changed
+        }
+        loop.enqueue(Self.key)
     }
 }

@@ -57,35 +57,36 @@ package struct APIServerService: Sendable, Hashable {
 }
 
 /// Everything in the cluster that a policy can select or allow.
-package struct PolicyPeers: Sendable {
+struct PolicyPeers: Sendable {
     /// The pods by namespace.
-    package var pods: [String: [PolicyPod]] = [:]
+    private(set) var pods: [String: Set<PolicyPod>] = [:]
     /// The labels of each namespace.
-    package var namespaces: [String: [String: String]] = [:]
+    var namespaces: [String: [String: String]] = [:]
     /// The `kubernetes` Service. A pod that may connect to the API server on a master may also connect to this Service.
-    package var api: APIServerService?
-
-    package init() {}
+    var api: APIServerService?
+    private var addressCounts: [IPFamily: Int] = [:]
 
     /// The IP families in which at least one pod has an address. An `ipBlock` of any other family cannot affect a pod
     /// and is ignored.
-    var families: Set<IPFamily> {
-        Set(
-            IPFamily.allCases.filter { family in
-                pods.values.contains {
-                    $0.contains {
-                        // Only an IPv6 address contains a colon.
-                        !$0.address.isEmpty && $0.address.utf8.contains(UInt8(ascii: ":")) == (family == .v6)
-                    }
-                }
-            })
+    var families: Set<IPFamily> { Set(addressCounts.filter { $0.value > 0 }.keys) }
+
+    mutating func replace(_ old: [PolicyPod], with new: [PolicyPod], in namespace: String) {
+        for pod in old { pods[namespace]?.remove(pod) }
+        pods[namespace, default: []].formUnion(new)
+        if pods[namespace]?.isEmpty == true { pods[namespace] = nil }
+        for (list, step) in [(old, -1), (new, 1)] {
+            for pod in list where !pod.address.isEmpty {
+                // Only an IPv6 address contains a colon.
+                addressCounts[pod.address.utf8.contains(UInt8(ascii: ":")) ? .v6 : .v4, default: 0] += step
+            }
+        }
     }
 
     /// Returns the pods that match one `from` or `to` entry of a policy in `namespace`.
     func pods(of peer: JSON, in namespace: String) -> [PolicyPod] {
         let podSelector = MatchSelector(peer["podSelector"] ?? [:])
         func matching(_ name: String) -> [PolicyPod] {
-            (pods[name] ?? []).filter { !$0.address.isEmpty && podSelector.matches($0.labels) }
+            (pods[name] ?? []).compactMap { !$0.address.isEmpty && podSelector.matches($0.labels) ? $0 : nil }
         }
         guard let selector = peer["namespaceSelector"], selector != .null else { return matching(namespace) }
         let namespaceSelector = MatchSelector(selector)
@@ -93,30 +94,22 @@ package struct PolicyPeers: Sendable {
     }
 }
 
-extension PolicyPeers {
-    /// Collects the pods, namespaces and Services from the controllers' caches.
-    ///
-    /// Without DNS pods, each node answers DNS queries itself. The address of the `kube-dns` Service is
-    /// therefore added as a pod with the label `k8s-app: kube-dns`, so that the usual policies for allowing DNS work.
-    init(_ caches: Caches) {
-        for pod in caches.pods.all {
-            let entries = PolicyPod.all(pod)
-            if !entries.isEmpty { pods[pod.namespace, default: []] += entries }
+extension PolicyPod {
+    /// Without DNS pods, each node answers DNS queries itself. The addresses of the `kube-dns` Service therefore count
+    /// as pods with the label `k8s-app: kube-dns`, so that the usual policies for allowing DNS work.
+    static func all(dnsService: JSON) -> [PolicyPod] {
+        let ports = [("dns", "UDP"), ("dns-tcp", "TCP")].map { ContainerPort(name: $0, number: 53, transport: $1) }
+        return ServiceAddress.all(of: dnsService).map {
+            PolicyPod(address: $0, node: "", labels: ["k8s-app": "kube-dns"], ports: ports)
         }
-        for namespace in caches.namespaces.all { namespaces[namespace.name] = namespace.labels }
-        if let dns = caches.services.get("kube-system/kube-dns") {
-            let ports = ["UDP": "dns", "TCP": "dns-tcp"].map {
-                ContainerPort(name: $0.value, number: 53, transport: $0.key)
-            }
-            pods["kube-system", default: []] += ServiceAddress.all(of: dns).map {
-                PolicyPod(address: $0, node: "", labels: ["k8s-app": "kube-dns"], ports: ports)
-            }
-        }
-        guard let service = caches.services.get("default/kubernetes"),
-            let address = service["spec", "clusterIP"]?.string
-        else { return }
-        let subset = caches.endpoints.get("default/kubernetes")?["subsets"]?[0]
-        api = APIServerService(
+    }
+}
+
+extension APIServerService {
+    init?(service: JSON?, endpoints: JSON?) {
+        guard let address = service?["spec", "clusterIP"]?.string else { return nil }
+        let subset = endpoints?["subsets"]?[0]
+        self.init(
             address: address, others: (subset?["addresses"]?.elements ?? []).compactMap { $0["ip"]?.string },
             port: 443, otherPort: subset?["ports"]?[0]?["port"]?.int ?? 6443)
     }

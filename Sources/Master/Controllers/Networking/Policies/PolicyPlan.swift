@@ -1,235 +1,151 @@
-// Computes from all NetworkPolicies the connections that the pods of each node may open and accept. A pod that at least
-// one policy selects may do what any of these policies allows, and nothing else. No I/O.
+// The firewall of each node, kept up to date as pods, namespaces and NetworkPolicies change. A change computes again
+// only the namespaces whose policies can see it, and the nodes on which their rules have changed. The result must never
+// depend on the order of the changes. No I/O.
 
 import API
 
-package struct PolicyPlan {
-    /// The cluster's pods and namespaces, and the `kubernetes` Service.
-    private let peers: PolicyPeers
-    /// The IP families in which at least one pod has an address.
-    private let families: Set<IPFamily>
-    private var rules: [PodFirewall.Rule] = []
-    private var ruleIndexes: [PodFirewall.Rule: Int] = [:]
-    /// The rules of each selected pod, as indexes into `rules`. The outer key is the pod's node, and the inner key is
-    /// the pod's address or ID.
-    private var nodes: [String: [PodKey: PodFirewall.Pod]] = [:]
+/// Takes any number of changes, and shows them after `compile`.
+package struct PolicyPlan: Sendable {
+    /// Selects pods that the policies of a namespace refer to and that may be in other namespaces.
+    private struct Reach: Hashable {
+        var namespaces: MatchSelector
+        var pods: MatchSelector
+    }
 
-    /// The namespace of each selected pod.
-    private var namespaces: [PodKey: String] = [:]
+    private var peers: PolicyPeers = PolicyPeers()
+    /// The entries of `peers.pods`, by the key under which they were set.
+    private var podsByKey: [String: [PolicyPod]] = [:]
+    /// The policies by namespace. Namespaces without any are absent, here and in `reaches`.
+    private var policies: [String: [JSON]] = [:]
+    private var reaches: [String: Set<Reach>] = [:]
+    /// The part that each namespace adds to a firewall, by node and then by namespace.
+    private var parts: [String: [String: PodFirewall]] = [:]
+    private var nodesOfNamespace: [String: Set<String>] = [:]
+    /// The namespaces that `compile` must compute again.
+    private var outdated: Set<String> = []
+    /// The IP families at the last `compile`.
+    private var families: Set<IPFamily> = []
+    private var closedByNode: [String: Set<String>] = [:]
+
     /// The firewall of each node that has restricted pods.
     package private(set) var firewalls: [String: PodFirewall] = [:]
+    /// The same firewalls as the data of ConfigMaps.
+    package private(set) var data: [String: JSON] = [:]
+
+    package init() {}
+
     /// The namespaces whose rules do not fit on some node. There, their selected pods are allowed nothing.
-    package private(set) var closedNamespaces: Set<String> = []
+    package var closedNamespaces: Set<String> { Set(closedByNode.values.joined()) }
 
-    package init(_ policies: [JSON], _ peers: PolicyPeers) {
-        self.init(peers: peers)
-        for policy in policies where !policy.isBeingDeleted { add(policy) }
-        for (node, pods) in nodes {
-            let fitting: PodFirewall = fittingFirewall(pods)
-            firewalls[node] = fitting
+    /// Replaces the entries of one pod. `key` identifies it in the cluster, and always comes with the same namespace.
+    package mutating func set(pods: [PolicyPod], key: String, in namespace: String) {
+        let old = podsByKey[key] ?? []
+        guard old != pods else { return }
+        podsByKey[key] = pods.isEmpty ? nil : pods
+        peers.replace(old, with: pods, in: namespace)
+        outdated.insert(namespace)
+        let (changed, labels) = ((old + pods).filter { !$0.address.isEmpty }, peers.namespaces[namespace] ?? [:])
+        outdate { reach in reach.namespaces.matches(labels) && changed.contains { reach.pods.matches($0.labels) } }
+    }
+
+    /// Sets the labels of a namespace; nil if it does not exist.
+    package mutating func set(labels: [String: String]?, of namespace: String) {
+        let old = peers.namespaces[namespace]
+        peers.namespaces[namespace] = labels
+        guard old != labels, peers.pods[namespace] != nil else { return }
+        outdate { old.map($0.namespaces.matches) != labels.map($0.namespaces.matches) }
+    }
+
+    /// Replaces all policies of a namespace.
+    package mutating func set(policies all: [JSON], of namespace: String) {
+        let active = all.filter { !$0.isBeingDeleted }
+        guard active != policies[namespace] ?? [] else { return }
+        let reach = Set(active.flatMap(Self.reach))
+        policies[namespace] = active.isEmpty ? nil : active
+        reaches[namespace] = reach.isEmpty ? nil : reach
+        outdated.insert(namespace)
+    }
+
+    package mutating func set(api: APIServerService?) {
+        if exchange(&peers.api, with: api) != api { outdated.formUnion(policies.keys) }
+    }
+
+    private mutating func outdate(where isAffected: (Reach) -> Bool) {
+        for (namespace, reach) in reaches where !outdated.contains(namespace) && reach.contains(where: isAffected) {
+            outdated.insert(namespace)
         }
     }
 
-    /// Takes the rules from one namespace after the other, the largest first, until the rest fits.
-    private mutating func fittingFirewall(_ all: [PodKey: PodFirewall.Pod]) -> PodFirewall {
-        var result: PodFirewall = firewall(all)
-        if result.fitsConfigMap { return result }
-        var byNamespace: [String: [PodKey: PodFirewall.Pod]] = [:]
-        for (key, pod) in all { byNamespace[namespaces[key] ?? "", default: [:]][key] = pod }
-        let sizes: [(Int, String)] = byNamespace.map { (firewall($0.value).byteCount, $0.key) }
-        var pods: [PodKey: PodFirewall.Pod] = all
-        for (_, namespace) in sizes.sorted(by: { $0 > $1 }) where !result.fitsConfigMap {
-            closedNamespaces.insert(namespace)
-            for (key, pod) in byNamespace[namespace] ?? [:] {
-                pods[key] = PodFirewall.Pod(ingress: pod.ingress.map { _ in [] }, egress: pod.egress.map { _ in [] })
+    /// The peers of a policy that have a namespace selector. An egress rule with a named port and without peers refers
+    /// to every pod.
+    private static func reach(of policy: JSON) -> [Reach] {
+        let (ingress, egress) = (policy["spec", "ingress"]?.elements ?? [], policy["spec", "egress"]?.elements ?? [])
+        let peers = ingress.flatMap { $0["from"]?.elements ?? [] } + egress.flatMap { $0["to"]?.elements ?? [] }
+        let selected = peers.filter { $0["namespaceSelector"]?.object != nil }.map {
+            Reach(namespaces: MatchSelector($0["namespaceSelector"]), pods: MatchSelector($0["podSelector"] ?? [:]))
+        }
+        let needsAllPods = egress.contains { rule in
+            (rule["to"]?.elements ?? []).isEmpty
+                && (rule["ports"]?.elements ?? []).contains { $0["port"]?.string != nil }
+        }
+        let all = MatchSelector(requirements: [])
+        return needsAllPods ? [Reach(namespaces: all, pods: all)] : selected
+    }
+
+    /// Brings `firewalls`, `data` and `closedNamespaces` up to date. Returns the namespaces that it has computed.
+    @discardableResult
+    package mutating func compile() -> Set<String> {
+        if exchange(&families, with: peers.families) != peers.families { outdated.formUnion(policies.keys) }
+        let namespaces = exchange(&outdated, with: []).filter { policies[$0] != nil || nodesOfNamespace[$0] != nil }
+        var changedNodes: Set<String> = []
+        for namespace in namespaces {
+            let new = NamespaceRules(policies[namespace] ?? [], of: namespace, peers).firewalls
+            for node in Set(new.keys).union(nodesOfNamespace[namespace] ?? [])
+            where parts[node]?[namespace] != new[node] {
+                parts[node, default: [:]][namespace] = new[node]
+                changedNodes.insert(node)
             }
-            result = firewall(pods)
+            nodesOfNamespace[namespace] = new.isEmpty ? nil : Set(new.keys)
         }
-        return result
+        for node in changedNodes { assemble(node) }
+        return namespaces
     }
 
-    private init(peers: PolicyPeers) {
-        self.peers = peers
-        families = peers.families
-    }
-
-    private mutating func add(_ policy: JSON) {
-        let spec = policy["spec"] ?? [:]
-        let selector = MatchSelector(spec["podSelector"] ?? [:])
-        let pods = (peers.pods[policy.namespace] ?? []).filter { !$0.node.isEmpty && selector.matches($0.labels) }
-        guard !pods.isEmpty else { return }
-        for key in pods.flatMap(PodKey.all) { namespaces[key] = policy.namespace }
-        let types = (spec["policyTypes"]?.elements ?? ["Ingress"]).compactMap(\.string)
-        if types.contains("Ingress") { addIngress(spec["ingress"]?.elements ?? [], pods, policy.namespace) }
-        if types.contains("Egress") { addEgress(spec["egress"]?.elements ?? [], pods, policy.namespace) }
-    }
-
-    private mutating func addIngress(_ ingressRules: [JSON], _ pods: [PolicyPod], _ namespace: String) {
-        // Resolve the peers once, because they are the same for all selected pods. Resolve the ports for each pod,
-        // because a named port can have different numbers.
-        let resolvedRules = ingressRules.map {
-            (ports: $0["ports"]?.elements ?? [], peers: resolvePeers($0["from"], namespace))
+    /// Joins the parts of a node. It takes the rules from one namespace after the other, the largest first, until the
+    /// rest fits.
+    private mutating func assemble(_ node: String) {
+        closedByNode[node] = nil
+        guard var own = parts[node], !own.isEmpty else {
+            (parts[node], firewalls[node]) = (nil, nil)
+            data.removeValue(forKey: node)
+            return
         }
-        for pod in pods {
-            var allowed: [Int] = []
-            for (ports, peers) in resolvedRules {
-                // Nil allows every port. An empty list means that the pod has none of the named ports.
-                let allowedPorts = ports.isEmpty ? nil : ports.compactMap { Self.ports($0, of: pod) }
-                if allowedPorts?.isEmpty == true { continue }
-                allowed += peers.map { internRule(.init(peers: $0.peers, except: $0.except, ports: allowedPorts)) }
-            }
-            for key in PodKey.all(pod) {
-                let existing = nodes[pod.node]?[key]?.ingress ?? []
-                nodes[pod.node, default: [:]][key, default: .init()].ingress = existing + allowed
-            }
-        }
-    }
-
-    private mutating func addEgress(_ ruleSpecs: [JSON], _ pods: [PolicyPod], _ namespace: String) {
-        var allowed: [Int] = []
-        for rule in ruleSpecs {
-            for resolved in egressRules(rule, namespace) { allowed.append(internRule(resolved)) }
-        }
-        for pod in pods {
-            for key in PodKey.all(pod) {
-                let existing = nodes[pod.node]?[key]?.egress ?? []
-                nodes[pod.node, default: [:]][key, default: .init()].egress = existing + allowed
-            }
-        }
-    }
-
-    /// Returns the index of a rule in `rules`, adding the rule if it is new.
-    private mutating func internRule(_ rule: PodFirewall.Rule) -> Int {
-        if let index = ruleIndexes[rule] { return index }
-        ruleIndexes[rule] = rules.count
-        rules.append(rule)
-        return rules.count - 1
-    }
-
-    /// A firewall with only the rules that these pods need, renumbered.
-    private func firewall(_ pods: [PodKey: PodFirewall.Pod]) -> PodFirewall {
-        var firewall = PodFirewall()
-        let used = Set(pods.values.flatMap { ($0.ingress ?? []) + ($0.egress ?? []) }).sorted()
-        let newIndexes = Dictionary(uniqueKeysWithValues: used.enumerated().map { ($0.element, $0.offset) })
-        func renumbered(_ old: [Int]?) -> [Int]? { old.map { Set($0.compactMap { newIndexes[$0] }).sorted() } }
-        firewall.rules = used.map { rules[$0] }
-        var podsByID: [String: PodFirewall.Pod] = [:]
-        for (key, pod) in pods {
-            let rules = PodFirewall.Pod(ingress: renumbered(pod.ingress), egress: renumbered(pod.egress))
-            switch key {
-            case .address(let address): firewall.pods[address] = rules
-            case .id(let id): podsByID[id] = rules
+        var result = Self.joined(own)
+        if !result.fitsConfigMap {
+            for (_, namespace) in own.map({ ($0.value.byteCount, $0.key) }).sorted(by: >) where !result.fitsConfigMap {
+                closedByNode[node, default: []].insert(namespace)
+                own[namespace]?.rules = []
+                result = Self.joined(own)
             }
         }
-        // `named` has the rules by pod ID, and `pods` has them by address.
-        firewall.named = podsByID
-        return firewall
+        firewalls[node] = result
+        data[node] = result.data
     }
-}
 
-/// The key under which a node finds a pod's rules. Rules are listed under both the ID and the address, because a
-/// worker that has just started does not know all its pods.
-private enum PodKey: Hashable {
-    case address(String)
-    case id(String)
-
-    static func all(_ pod: PolicyPod) -> [PodKey] {
-        (pod.address.isEmpty ? [] : [.address(pod.address)]) + (pod.id.isEmpty ? [] : [.id(pod.id)])
-    }
-}
-
-/// The peers and ports of one rule.
-extension PolicyPlan {
-    /// Allowed addresses and CIDRs, and the CIDRs excepted from them. Nil `peers` allows every address.
-    private typealias PeerSet = (peers: [String]?, except: [String])
-
-    /// Resolves a `from` or `to` list to addresses. Each `ipBlock` with exceptions gets its own entry, and all other
-    /// peers share one entry. An empty list allows every address, which is represented by nil `peers`.
-    private func resolvePeers(_ peerList: JSON?, _ namespace: String) -> [PeerSet] {
-        let list = peerList?.elements ?? []
-        if list.isEmpty { return [(nil, [])] }
-        var (addresses, blocksWithExceptions): (Set<String>, [PeerSet]) = ([], [])
-        for peer in list {
-            if let block = block(peer) {
-                if block.except.isEmpty {
-                    addresses.insert(block.range)
-                } else {
-                    blocksWithExceptions.append(([block.range], block.except))
+    /// One firewall with the pods of all parts. The pods of a part without rules are allowed nothing.
+    private static func joined(_ parts: [String: PodFirewall]) -> PodFirewall {
+        var (firewall, named, table) = (PodFirewall(), [String: PodFirewall.Pod](), RuleTable())
+        for (_, part) in parts.sorted(by: { $0.key < $1.key }) {
+            let indexes = part.rules.map { table.intern($0) }
+            func add(_ pods: [String: PodFirewall.Pod], to all: inout [String: PodFirewall.Pod]) {
+                for (key, pod) in pods {
+                    all[key, default: PodFirewall.Pod()].add(pod.renumbered { indexes.isEmpty ? nil : indexes[$0] })
                 }
-            } else if peer["ipBlock"] == nil {
-                addresses.formUnion(peers.pods(of: peer, in: namespace).map(\.address))
             }
+            add(part.pods, to: &firewall.pods)
+            add(part.named ?? [:], to: &named)
         }
-        return (addresses.isEmpty ? [] : [(addresses.sorted(), [])]) + blocksWithExceptions
-    }
-
-    /// Returns a peer's `ipBlock`. Returns nil if the peer has none, or if no pod has an address of the block's family.
-    private func block(_ peer: JSON) -> (range: String, except: [String])? {
-        guard let range = peer["ipBlock", "cidr"]?.string, families.contains(range.contains(":") ? .v6 : .v4) else {
-            return nil
-        }
-        return (range, (peer["ipBlock", "except"]?.elements ?? []).compactMap(\.string))
-    }
-
-    /// Resolves a rule's port for one pod. Returns nil if the port is named and the pod has no port with that name.
-    private static func ports(_ port: JSON, of pod: PolicyPod) -> PodFirewall.Ports? {
-        guard let name = port["port"]?.string else { return numericPorts(port) }
-        let transport = port["protocol"]?.string ?? "TCP"
-        return pod.portNumber(name, transport).map { .init(transport: transport, range: $0...$0) }
-    }
-
-    private static func numericPorts(_ port: JSON) -> PodFirewall.Ports {
-        let transport = port["protocol"]?.string ?? "TCP"
-        guard let first = port["port"]?.int else { return .init(transport: transport, range: nil) }
-        return .init(transport: transport, range: first...max(first, port["endPort"]?.int ?? first))
-    }
-
-    /// The rules that result from one egress rule. The number of a named port can differ between the destination pods.
-    private func egressRules(_ rule: JSON, _ namespace: String) -> [PodFirewall.Rule] {
-        let portSpecs = rule["ports"]?.elements ?? []
-        let namedPorts = portSpecs.filter { $0["port"]?.string != nil }
-        let ports = portSpecs.isEmpty ? nil : portSpecs.filter { $0["port"]?.string == nil }.map(Self.numericPorts)
-        var resolvedRules: [PodFirewall.Rule] = []
-        // `ports` is nil if every port is allowed, and empty if the rule has only named ports.
-        if ports?.isEmpty != true {
-            resolvedRules = resolvePeers(rule["to"], namespace).map {
-                .init(peers: $0.peers, except: $0.except, ports: ports)
-            }
-        }
-        let allowsAllPeers = (rule["to"]?.elements ?? []).isEmpty
-        let destinations =
-            allowsAllPeers ? peers.pods.values.joined().filter { !$0.address.isEmpty } : pods(rule, namespace)
-        for port in namedPorts {
-            let (name, transport) = (port["port"]?.string ?? "", port["protocol"]?.string ?? "TCP")
-            let podsByPort = Dictionary(grouping: destinations) { $0.portNumber(name, transport) }
-            for (number, pods) in podsByPort.sorted(by: { ($0.key ?? 0) < ($1.key ?? 0) }) {
-                guard let number else { continue }
-                let ports = [PodFirewall.Ports(transport: transport, range: number...number)]
-                resolvedRules.append(.init(peers: Set(pods.map(\.address)).sorted(), ports: ports))
-            }
-        }
-        return resolvedRules + resolvedRules.compactMap(apiRule)
-    }
-
-    /// The pods that the selectors in an egress rule's `to` match.
-    private func pods(_ rule: JSON, _ namespace: String) -> [PolicyPod] {
-        (rule["to"]?.elements ?? []).filter { $0["ipBlock"] == nil }.flatMap { peers.pods(of: $0, in: namespace) }
-    }
-
-    /// Returns an extra rule that allows the `kubernetes` Service, if `rule` allows the API port of a master. The extra
-    /// rule is needed because pods reach that Service through a proxy on their own node.
-    /// `api.others` and `api.otherPort` are the masters' addresses and port; `api.address` and `api.port` are those of
-    /// the Service.
-    private func apiRule(_ rule: PodFirewall.Rule) -> PodFirewall.Rule? {
-        guard let api = peers.api, let ranges = rule.peers?.compactMap({ CIDR($0) }) else { return nil }
-        let excluded = rule.except.compactMap { CIDR($0) }
-        let allowsMaster = api.others.compactMap { IPAddress($0) }.contains { master in
-            ranges.contains { $0.contains(master) } && !excluded.contains { $0.contains(master) }
-        }
-        let allowsAPIPort = rule.ports.map { ports in
-            ports.contains { $0.transport == "TCP" && $0.range?.contains(api.otherPort) != false }
-        }
-        guard allowsMaster, allowsAPIPort != false else { return nil }
-        return .init(peers: [api.address], ports: [.init(transport: "TCP", range: api.port...api.port)])
+        (firewall.rules, firewall.named) = (table.rules, named)
+        return firewall
     }
 }
