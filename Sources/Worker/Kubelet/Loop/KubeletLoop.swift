@@ -154,10 +154,33 @@ package final class KubeletLoop: Sendable {
         /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
-        /// Whether pods' labels or addresses may have changed since they were last reported.
-        var networksMayHaveChanged = true
+        /// The totals of `pods`, as of the last `updateTotals`.
+        var totals: Totals = Totals()
+        /// Whether the totals are to be reported. After each poll they are, so that a failed report is repeated.
+        var isReportDue = true
         /// The Burstable pods' total CPU requests as last passed to the executor; nil forces an update.
         var burstableMilliCPU: Int64?
+
+        mutating func updateTotals() {
+            guard totals.version != pods.totalsVersion else { return }
+            totals = Totals(
+                version: pods.totalsVersion, active: pods.active, claimHolders: pods.claimHolders,
+                burstableMilliCPU: pods.burstableMilliCPU, addresses: pods.addresses, hostPorts: pods.hostPorts,
+                networked: pods.networked, occupancy: pods.occupancy)
+            isReportDue = true
+        }
+    }
+
+    /// The values of `NodePods` with the same names. Each takes time for every pod, and few messages change them.
+    private struct Totals {
+        var version: UInt64?
+        var active: Set<String> = []
+        var claimHolders: Set<String> = []
+        var burstableMilliCPU: Int64 = 0
+        var addresses: Set<IPAddress> = []
+        var hostPorts: [HostPort] = []
+        var networked: [NetworkedPod] = []
+        var occupancy: Occupancy = .empty
     }
 
     /// Runs until the task is cancelled. The pods keep running after that.
@@ -211,7 +234,6 @@ package final class KubeletLoop: Sendable {
     private func handle(_ message: Message, _ state: inout State) {
         let now = Clock.steady()
         state.pods.wallClockOffset = Clock.now() &- now
-        if message.mayChangeNetworks { state.networksMayHaveChanged = true }
         switch message {
         case .podUpdate(let podUpdate): handle(podUpdate, now, &state)
         case .objectChanged(let object): state.pods.changed(object)
@@ -262,6 +284,7 @@ package final class KubeletLoop: Sendable {
         _ seen: [String: ObservedPod], _ epochs: [String: UInt64], _ now: Nanoseconds, _ state: inout State
     ) {
         state.isPolling = false
+        state.isReportDue = true
         lastPollTime.withLock { $0 = now }
         let driver = executor.cgroupDriver.known?.driver
         if driver != state.pods.groupDriver {
@@ -297,10 +320,11 @@ package final class KubeletLoop: Sendable {
     /// Lets `NodePods` decide, and starts the resulting actions and API writes.
     private func decide(_ now: Nanoseconds, _ state: inout State) {
         let decision = state.pods.decide(now: now)
+        state.updateTotals()
+        // Nothing is reported until all running pods are known, so that a restarted kubelet keeps their rules.
+        let mustReport = state.isReportDue && polledAt != nil && state.pods.areRunningPodsKnown
         // This comes before the statuses, from which masters learn the addresses.
-        if state.networksMayHaveChanged, polledAt != nil, state.pods.areRunningPodsKnown {
-            onPodAddresses(state.pods.addresses)
-        }
+        if mustReport { onPodAddresses(state.totals.addresses) }
         for (context, action) in decision.actions {
             if case .startContainer = action { counters.withLock { $0.startedContainers += 1 } }
             start(action, context, &state)
@@ -310,43 +334,32 @@ package final class KubeletLoop: Sendable {
             Task { [mirrors, sender] in await sender.deliver(.mirror(name: name, await mirrors.perform(step))) }
         }
         if !decision.forgotten.isEmpty { executor.dropUnusedObjects(state.pods) }
-        reportHostPorts(&state)
-        reportNetworkedPods(&state)
+        if mustReport { reportTotals(&state) }
         updateCPUShares(&state)
         // Free the resources of ended pods, but only once all pods are known.
         if state.pods.isSynced && executor.devices.hasAllocations {
-            executor.devices.releaseAll(except: state.pods.active)
+            executor.devices.releaseAll(except: state.totals.active)
         }
-        if state.pods.isSynced { executor.topology.releaseAll(except: state.pods.active) }
+        if state.pods.isSynced { executor.topology.releaseAll(except: state.totals.active) }
         if state.pods.isSynced && executor.claims.hasClaims {
-            executor.claims.releaseAll(except: state.pods.claimHolders)
+            executor.claims.releaseAll(except: state.totals.claimHolders)
         }
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 
-    /// Reports the host ports if they have changed. Nothing is reported until all running pods are known, so that a
-    /// restarted kubelet does not remove their rules.
-    private func reportHostPorts(_ state: inout State) {
-        guard polledAt != nil, state.pods.areRunningPodsKnown else { return }
-        let ports = state.pods.hostPorts
-        guard ports != state.hostPorts else { return }
-        state.hostPorts = ports
-        onHostPorts(ports)
-    }
-
-    private func reportNetworkedPods(_ state: inout State) {
-        guard state.networksMayHaveChanged, polledAt != nil, state.pods.areRunningPodsKnown else { return }
-        state.networksMayHaveChanged = false
-        let occupancy: Occupancy = state.pods.occupancy
-        lastOccupancy.withLock { $0 = occupancy }
-        let pods = state.pods.networked
-        guard pods != state.networkedPods else { return }
-        state.networkedPods = pods
-        onNetworkedPods(pods)
+    /// Reports the occupancy, and the host ports and networked pods if they have changed.
+    private func reportTotals(_ state: inout State) {
+        let totals = state.totals
+        state.isReportDue = false
+        lastOccupancy.withLock { $0 = totals.occupancy }
+        if exchange(&state.hostPorts, with: totals.hostPorts) != totals.hostPorts { onHostPorts(totals.hostPorts) }
+        if exchange(&state.networkedPods, with: totals.networked) != totals.networked {
+            onNetworkedPods(totals.networked)
+        }
     }
 
     private func updateCPUShares(_ state: inout State) {
-        let burstable = state.pods.burstableMilliCPU
+        let burstable = state.totals.burstableMilliCPU
         guard burstable != state.burstableMilliCPU, state.pods.areRunningPodsKnown else { return }
         state.burstableMilliCPU = burstable
         Task { [executor] in await executor.updateCPUShares(burstable: burstable) }
@@ -394,17 +407,6 @@ package final class KubeletLoop: Sendable {
                     metadata: ["pod": "\(pod.namespace)/\(pod.name)", "error": "\(error)"])
                 await sender.deliver(.statusWritten(uid: pod.uid, nil, version: 0))
             }
-        }
-    }
-}
-
-extension KubeletLoop.Message {
-    /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
-    fileprivate var mayChangeNetworks: Bool {
-        switch self {
-        case .podUpdate, .polled: true
-        case .outcome(_, let action, _): action.isLifecycle
-        default: false
         }
     }
 }
