@@ -44,6 +44,30 @@ private func ring(
         return String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
     }
 
+    @Test func `lists by label find encrypted objects after each change, and skip the others unread`() async throws {
+        let server = try await TestServer(keys: try ring("[secrets]", ["key1"]))
+        func names(_ release: Int) async throws -> [String] {
+            let options = ListOptions(labelSelector: "release=r\(release)")
+            return try await server.client.list(.secrets, namespace: "default", options).items.map(\.name)
+        }
+        var releases: [String: Int] = [:]
+        for step in 0..<60 {
+            let (name, release) = ("s\(step * 7 % 40)", step % 3)
+            if releases.updateValue(release, forKey: name) != nil {
+                try await server.client.delete(.secrets, namespace: "default", name: name, DeleteOptions())
+            }
+            var secret = Self.secret(name, "x")
+            secret["metadata", "labels"] = ["release": .string("r\(release)")]
+            _ = try await server.client.create(.secrets, namespace: "default", secret)
+            #expect(try await names(step % 2) == releases.filter { $0.value == step % 2 }.keys.sorted())
+        }
+        // Without the key, only a list that decrypts nothing can succeed.
+        server.encrypted?.use(try ring("[secrets]", ["key2"]))
+        #expect(try await names(9) == [])
+        await #expect(throws: StatusError.self) { try await names(1) }
+        await server.stop()
+    }
+
     /// The files of the store that contain a text.
     private static func files(_ server: TestServer, with text: String) throws -> [String] {
         let folder = server.directory + "/data"

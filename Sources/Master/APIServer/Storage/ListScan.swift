@@ -77,6 +77,14 @@ package struct ListScan {
         var remaining: Int?
     }
 
+    /// The signature of a record. The view caches it, so that later lists need not decrypt a record to skip it. A tree
+    /// leaf may also hold records of another resource, which are not worth decrypting.
+    private func sign(_ record: KeyValue) -> Signature {
+        let isWorthOpening =
+            record.isEncrypted && record.key.bytes.starts(with: StoreKey.prefix(resource.resource).utf8)
+        return StoredTerms.signature(isWorthOpening ? view.opened(record) : record)
+    }
+
     /// Throws when a value cannot be decrypted.
     func run() throws(StatusError) -> Result {
         var result = Result()
@@ -86,7 +94,7 @@ package struct ListScan {
         var unreadable: KeyValue?
         // The view may skip objects whose Bloom filter, computed by `sign`, lacks the terms that the selectors require.
         // The closure returns false to stop.
-        view.forEach(range, containing: filter.signature, sign: StoredTerms.signature) { kv in
+        view.forEach(range, containing: filter.signature, sign: sign) { kv in
             if (limit > 0 && result.objects.count == limit) || (bytesMax > 0 && result.storedBytes >= bytesMax) {
                 pageEndKey = lastKey
                 return false
