@@ -19,7 +19,7 @@ import Testing
 
     @Test(arguments: [FaultPlace.installed, .namespaces])
     func `without a list, the machines make the standard faults`(_ place: FaultPlace) throws {
-        let plan = try plan(nil, at: place) { ($0.worker, $0.milliseconds) = ("w2", 2000) }
+        let plan = try plan(nil, at: place) { ($0.workers, $0.milliseconds) = (["w2"], 2000) }
         #expect(
             plan.notice == """
                 The drill will, one after the other:
@@ -35,6 +35,22 @@ import Testing
                 """)
         #expect(plan.steps.suffix(4).map(\.group.parts[0].milliseconds) == [2000, 2000, 5000, 12_000])
         #expect(plan.steps.allSatisfy { $0.isRequested } && plan.requestedWorkers == ["w2"])
+    }
+
+    @Test func `every given worker is cut off once, one after the other`() throws {
+        let plan = try plan("leadership") { $0.workers = ["w2", "w1", "w2"] }
+        #expect(plan.steps.dropFirst().map(\.line) == ["cut off a worker (w2)", "cut off a worker (w1)"])
+        #expect(throws: FaultRefusal.self) { try self.plan(nil) { $0.workers = ["w9", "w1"] } }
+    }
+
+    @Test func `only a failed step says what the loss of its machine costs`() {
+        var step = DrillStep(Strike(name: "cut off", hosts: ["w2"], began: 0, touchesWorkers: true), pauseMax: 4000)
+        step.forecast = ["if w2 dies: the control plane survives", "  all replicas  Deployment shop/orders"]
+        (step.strike.gap, step.failedRequests) = (10, 0)
+        #expect(step.line(width: 28).hasSuffix("passed") && step.tree["whatIf"]?.array == nil)
+        step.strike.gap = 5000
+        #expect(step.line(width: 28).hasSuffix("the control plane survives; all replicas Deployment shop/orders"))
+        #expect(step.tree["whatIf"]?.elements.count == 2)
     }
 
     @Test func `each repetition strikes the next worker, long enough to move its pods`() throws {

@@ -13,8 +13,8 @@ package struct DrillPlan: Sendable {
         package var repeats: Int = 1
         /// The length of the faults that name none.
         package var milliseconds: Int?
-        /// The worker whose machine is also taken off the network.
-        package var worker: String?
+        /// The workers whose machines are also taken off the network, one after the other.
+        package var workers: [String] = []
 
         package init() {}
     }
@@ -73,14 +73,17 @@ package struct DrillPlan: Sendable {
         } else {
             round = standardSteps(milliseconds: wishes.milliseconds ?? 5000, hasAddress: hasAddress)
         }
-        guard let worker = wishes.worker else { return }
+        var seen: Set<String> = []
+        for worker in wishes.workers where seen.insert(worker).inserted { round.append(try isolation(of: worker)) }
+    }
+
+    private func isolation(of worker: String) throws(FaultRefusal) -> Step {
         guard hosts.workers.contains(worker) else { throw FaultRefusal("the cluster has no Tern worker '\(worker)'") }
         guard hosts.workers.count > 1 else { throw FaultRefusal("\(worker) is the only worker: nothing would serve") }
         guard !hosts.ownWorkers.contains(worker) else {
             throw FaultRefusal("\(worker) is this machine: run the drill on another master")
         }
-        round.append(
-            Self.step("cut off a worker", FaultChoice(.isolate, .worker, named: worker), Self.workerMilliseconds))
+        return Self.step("cut off a worker", FaultChoice(.isolate, .worker, named: worker), Self.workerMilliseconds)
     }
 
     package var steps: [Step] {

@@ -60,8 +60,8 @@ package final class DrillRun {
 
     /// `fault` returns when it has ended. `heal` returns nil when the cluster is whole, or else why it is not.
     package func strike(
-        _ planned: DrillPlan.Step, on hosts: [[String]], masters: [String], fault: () async throws -> Void,
-        heal: () async throws -> String?
+        _ planned: DrillPlan.Step, on hosts: [[String]], masters: [String], forecast: [String],
+        fault: () async throws -> Void, heal: () async throws -> String?
     ) async throws -> DrillStep {
         let choices: [FaultChoice] = planned.group.choices
         var strike = Strike(
@@ -71,6 +71,7 @@ package final class DrillRun {
         // No write can succeed while the fault itself leaves no majority.
         let pauseMax: Int = pauseMax + planned.stopMilliseconds(on: hosts, masters: masters)
         var step: DrillStep = DrillStep(strike, pauseMax: pauseMax, outageMax: outageMax)
+        step.forecast = forecast
         let (failures, wrongValues): (Int, Int) = (journal.failures, registers.wrongValues)
         let number: Int = journal.begin(step.strike)
         address?.begin(step.strike.began)

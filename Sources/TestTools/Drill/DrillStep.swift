@@ -16,6 +16,8 @@ package struct DrillStep: Sendable {
     package var address: AddressEffect?
     /// One for each probe of the user's application.
     package var outages: [Outage] = []
+    /// The lines of `tern doctor --what-if` on the struck machines, from before the fault. Only a failed step shows them.
+    package var forecast: [String] = []
     private let pauseMax: Int
     private let outageMax: Int
 
@@ -59,7 +61,8 @@ package struct DrillStep: Sendable {
         ]
         let shared: [String] = address.map { [$0.pause.map { "\($0) ms" } ?? "no answer"] } ?? []
         let own: [String] = outages.map(\.milliseconds).max().map { ["\($0) ms"] } ?? []
-        return measured + shared + own + [faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")]
+        let reasons: [String] = faults + forecast.map { $0.split(separator: " ").joined(separator: " ") }
+        return measured + shared + own + [faults.isEmpty ? "passed" : "FAILED: " + reasons.joined(separator: "; ")]
     }
 
     package static func heading(hasAddress: Bool, hasProbes: Bool, width: Int) -> String {
@@ -83,6 +86,7 @@ package struct DrillStep: Sendable {
             tree["addressPauseMilliseconds"] = number(address.pause)
             tree["addressHolders"] = .array(address.holders.sorted().map { .string($0) })
         }
+        if !faults.isEmpty, !forecast.isEmpty { tree["whatIf"] = .array(forecast.map { .string($0) }) }
         if !outages.isEmpty { tree["outages"] = .array(outages.map(Self.tree)) }
         return tree
     }

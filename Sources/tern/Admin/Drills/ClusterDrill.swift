@@ -20,6 +20,7 @@ import Operations
 import Polling
 import Program
 import Turns
+import WhatIf
 
 package struct ClusterDrill: Sendable {
     private static let mastersMin: Int = 3
@@ -27,6 +28,7 @@ package struct ClusterDrill: Sendable {
 
     /// The cluster, as the drill has found it before the first fault.
     private struct Site {
+        let target: ClusterTarget
         let machines: ClusterMachines
         let masters: [MemberVersion]
         let workers: [MemberVersion]
@@ -66,7 +68,7 @@ package struct ClusterDrill: Sendable {
             try await machines.connection.controlPlaneNames().sharedAddress?.description
         }
         let site = Site(
-            machines: machines, masters: masters, workers: workers, address: address,
+            target: target, machines: machines, masters: masters, workers: workers, address: address,
             development: target.layout.map { DevelopmentFaults($0) })
         let plan: DrillPlan = try plan(site)
         let places: [Canary.Place] = try await survey(masters + workers, asking: plan.requestedWorkers, machines)
@@ -204,9 +206,10 @@ package struct ClusterDrill: Sendable {
         }
         let placed: [[String]] = try await place(step, on: hosts, machines, run)
         let names: [String] = placed.flatMap(\.self)
+        let forecast: [String] = await forecast(for: names, site)
         try await turn.move(to: names.first(where: hosts.masters.contains) ?? names[0], stopsMaster: true)
         if let development = site.development, !step.isRequested {
-            return try await run.strike(step, on: placed, masters: hosts.masters) {
+            return try await run.strike(step, on: placed, masters: hosts.masters, forecast: forecast) {
                 try await development.strike(step.group, on: placed)
             } heal: {
                 try await machines.waitUntilWhole(seconds: Self.healSeconds)
@@ -216,9 +219,27 @@ package struct ClusterDrill: Sendable {
             (choice.touchesWorkers ? site.workers : site.masters).filter { $0.name == names[0] }
         }
         let faults = try await RequestedFaults(step.group, on: members, machines)
-        return try await run.strike(step, on: placed, masters: hosts.masters, fault: faults.strike) {
+        return try await run.strike(step, on: placed, masters: hosts.masters, forecast: forecast, fault: faults.strike)
+        {
             try await faults.heal(seconds: Self.healSeconds)
         }
+    }
+
+    /// The lines of `tern doctor --what-if` on these hosts, without the drill's own pods. They are advice, so a failure
+    /// to read them does not stop the drill.
+    private func forecast(for names: [String], _ site: Site) async -> [String] {
+        // A machine with a master and a worker has the worker's name.
+        let addresses = Set(site.masters.filter { names.contains($0.name) }.map(\.host))
+        let struck = Set(names + site.workers.filter { addresses.contains($0.host) }.map(\.name))
+        do {
+            return try await site.target.losses().filter { struck.contains($0.machine) }.flatMap { whole in
+                var loss: MachineLoss = whole
+                for list in [\MachineLoss.notReplaced, \.noRoom, \.noImage] {
+                    loss[keyPath: list].removeAll { $0.name.hasPrefix("kube-system/\(Canary.name)-") }
+                }
+                return loss.text.split(separator: "\n").map(String.init)
+            }
+        } catch { return ["if a machine dies: unknown: \(error)"] }
     }
 
     /// The hosts of each fault of the step.

@@ -24,7 +24,8 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
     var faults: String?
     @Option(name: .customLong("repeat"), help: "How often all steps run; a role gets its next host each time.")
     var repeats: Int = 1
-    @Option(help: "Also take this worker's machine off the network for 12 s.") var worker: String?
+    @Option(help: "Also take this worker's machine off the network for 12 s; may be repeated.")
+    var worker: [String] = []
     @Option(help: "How long the leader is frozen or cut off, or each of --faults lasts. [default: 5s, or the fault's]")
     var faultTime: TimeLength?
     @Option(help: "The longest pause of writes that passes.") var pauseMax: TimeLength = TimeLength(
@@ -86,7 +87,7 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
         drill.onBegin = { [page] in
             if let page { try Files.writeInPlace(Array(DrillReport.unfinished.html.utf8), to: page) }
         }
-        (drill.wishes.faults, drill.wishes.repeats, drill.wishes.worker) = (faults, repeats, worker)
+        (drill.wishes.faults, drill.wishes.repeats, drill.wishes.workers) = (faults, repeats, worker)
         drill.wishes.milliseconds = faultTime.map { Int($0.milliseconds) }
         (drill.probes, drill.printsSteps) = (try probes(), form == .text)
         (drill.pauseMillisecondsMax, drill.outageMillisecondsMax) = (
