@@ -26,6 +26,10 @@ import Testing
         #expect(throws: TestObstacle.self) { try TestPlan(list, seed: 1, targets: small) }
     }
 
+    @Test func `the restart of a finished operator has one round`() throws {
+        #expect(try search("restart-operator", seed: 1).map(\.fault.description) == ["restart-operator"])
+    }
+
     @Test func `a crash strikes after each write in turn`() throws {
         let rounds = try TestPlan("crash", seed: 1, targets: targets).rounds(writes: 3)
         #expect(rounds.map(\.fault.description) == ["crash@1", "crash@2", "crash@3"])
@@ -52,7 +56,7 @@ import Testing
         let count = APIFault.allCases.count
         #expect(names.prefix(count).map { String($0.prefix { $0 != "@" }) } == APIFault.allCases.map(\.rawValue))
         #expect(names[count..<count + 3] == ["kill@leader", "pause@leader", "kill@worker"])
-        #expect(names.count == 40 * count + 3 && Set(names).count == names.count)
+        #expect(names.count == 40 * (count - 1) + 4 && Set(names).count == names.count)
     }
 
     @Test(arguments: 1...5) func `a search tries the last write of each kind before any other`(_ seed: Int) throws {

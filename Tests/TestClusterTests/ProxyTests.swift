@@ -53,6 +53,33 @@ import Testing
         #expect(!during.contains(.pass) && after == .pass)
     }
 
+    @Test func `throttling refuses every repetition of its verb and resource until it ends`() {
+        var faults = Interference(seed: 1)
+        faults.throttled = create.right
+        _ = faults.begin(.throttle)
+        let other = APICall(method: "POST", path: "/api/v1/namespaces/a/secrets")
+        let during = (0..<20).map { _ in faults.treat(create) } + [faults.treat(other)]
+        faults.end(.throttle)
+        let after = faults.treat(create)
+        #expect(during == Array(repeating: .throttle, count: 20) + [.pass] && after == .pass)
+        _ = faults.begin(.throttle)
+        let lease = APICall(method: "PUT", path: "/apis/coordination.k8s.io/v1/namespaces/a/leases/b")
+        let withoutWrite = [faults.treat(other), faults.treat(lease)]
+        #expect(withoutWrite == [.throttle, .pass])
+    }
+
+    @Test(arguments: [
+        (["resourceVersion": "9"], true), (["resourceVersion": "10"], false), (["resourceVersion": "0"], false),
+        ([:], false), (["resourceVersion": "9", "sendInitialEvents": "true"], false),
+        (["resourceVersion": "9", "sendInitialEvents": "false"], true)
+    ])
+    func `a version stays expired for each watch that needs its events`(_ query: [String: String], _ isGone: Bool) {
+        var faults = Interference(seed: 1)
+        for revision in ["10", "5"] { faults.expire(before: revision) }
+        faults.end(.expire)
+        #expect(faults.hasExpired { query[$0] } == isGone)
+    }
+
     @Test func `a list goes back in time only under rewind`() {
         var faults = Interference(seed: 1)
         faults.pastRevision = "7"

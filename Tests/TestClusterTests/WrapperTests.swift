@@ -51,6 +51,17 @@ struct WrapperTests {
         #expect(result.status == 0 && result.output.contains("restarts 1"), "\(result.output)")
     }
 
+    @Test func `an operator that makes a new password at each start fails its restart`() throws {
+        let script = """
+            kubectl create configmap a --from-literal password=$$ ||
+              kubectl patch configmap a --patch "data: {password: '$$'}"
+            exec kubectl get configmaps -w
+            """
+        let wait = "until kubectl get configmap a; do sleep 0.2; done"
+        let result = try test("--faults", "restart-operator", "--run", script, "--", "sh", "-c", wait)
+        #expect(result.status == 1 && result.output.contains("a write changed data.password"), "\(result.output)")
+    }
+
     @Test func `every check runs`() throws {
         let result = try test("--faults", "none", "--settle", "1s", "--check", "false", "--check", "true", "--", "true")
         #expect(

@@ -153,26 +153,29 @@ package enum APIFault: String, CaseIterable, Sendable {
     case lostReply = "lost-reply"
     case conflict, throttle, stale, expire, outage, crash, rewind, silence
     case freezeOperator = "freeze-operator"
+    case restartOperator = "restart-operator"
 
     package var summary: String {
         switch self {
         case .lostReply: "writes are committed, and their replies are lost"
         case .conflict: "another client changes objects just before their updates"
-        case .throttle: "requests are refused with 429"
+        case .throttle: "requests with one verb and resource get 429"
         case .stale: "watch events arrive 3 to 4 s late"
-        case .expire: "watches miss events, and then end with 410"
+        case .expire: "watches miss events, and their versions expire with 410"
         case .outage: "every request gets 503, and a rival takes an expired Lease"
         case .crash: "the operator is killed after a write, before the reply"
         case .rewind: "the operator is restarted, and its lists go back in time"
         case .silence: "watches stay open, and deliver nothing more"
         case .freezeOperator: "the operator is frozen, and a rival takes an expired Lease"
+        case .restartOperator: "the operator is restarted when it has done its work"
         }
     }
 
-    /// Most last for two Leases of client-go.
+    /// Most last for two Leases of client-go. `throttle` outlasts the ten retries that client-go makes by itself.
     package var defaultMilliseconds: Int {
         switch self {
-        case .crash: 500
+        case .crash, .restartOperator: 500
+        case .throttle: 15_000
         case .expire, .rewind, .silence: 3000
         case .freezeOperator: 20_000
         default: 30_000

@@ -84,16 +84,23 @@ struct UserProcess: Sendable {
 
     var output: [String] { Self.tail(of: log) }
 
-    /// The lines of the last 64 KiB of a log; none if it does not exist.
-    static func tail(of path: String) -> [String] {
+    var outputBytes: Int {
+        var details = stat()
+        return stat(log, &details) == 0 ? Int(details.st_size) : 0
+    }
+
+    func output(from offset: Int) -> [String] { Self.tail(of: log, from: offset) }
+
+    /// The lines of 64 KiB of a log, by default the last; none if it does not exist.
+    static func tail(of path: String, from offset: Int? = nil) -> [String] {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return [] }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: tailBytesMax)
-        let skipped = max(0, lseek(file, 0, SEEK_END) - tailBytesMax)
+        let skipped = offset ?? max(0, lseek(file, 0, SEEK_END) - tailBytesMax)
         let count = pread(file, &bytes, tailBytesMax, skipped)
         let lines = bytes.prefix(max(0, count)).split(separator: UInt8(ascii: "\n"))
-        return (skipped > 0 ? ["(\(skipped) bytes are left out)"] : [])
+        return (skipped > 0 && offset == nil ? ["(\(skipped) bytes are left out)"] : [])
             + lines.map { String(decoding: $0, as: UTF8.self) }
     }
 }

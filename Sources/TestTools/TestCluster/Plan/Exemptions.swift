@@ -10,6 +10,9 @@ package struct Exemptions: Sendable {
         case exits = "@exits"
         case repeats = "@repeats"
         case rights = "@rights"
+        case replacements = "@replacements"
+        case restarts = "@restarts"
+        case drift = "@drift"
     }
 
     private var entries: [(resource: String, field: String?)] = []

@@ -22,7 +22,7 @@ package struct FaultSearch: Sendable {
         (self.faults, self.kinds) = (faults, kinds)
         var ranked: [(rank: Int, index: Int, round: PlannedFault)] = []
         for (index, fault) in faults.enumerated() {
-            guard case .api(let kind, nil) = fault.kind, !kinds.isEmpty else {
+            guard case .api(let kind, nil) = fault.kind, kind.dependsOnWrite, !kinds.isEmpty else {
                 ranked += plan.rounds(of: fault, writes: kinds.count).map { (0, index, $0) }
                 continue
             }
@@ -55,10 +55,11 @@ package struct FaultSearch: Sendable {
     private static func reach(of fault: APIFault) -> Int {
         switch fault {
         case .crash: 1
+        case .throttle: 2
         case .expire: 3
         case .lostReply: 8
         case .rewind, .stale: 10
-        case .conflict, .throttle, .outage, .silence, .freezeOperator: 16
+        case .conflict, .outage, .silence, .freezeOperator, .restartOperator: 16
         }
     }
 
@@ -72,7 +73,7 @@ package struct FaultSearch: Sendable {
     package func coverage(of struck: [PlannedFault]) -> [String] {
         let all = "\(struck.count) of \(rounds.count) possible rounds have struck; "
         let lines: [String] = faults.compactMap { fault in
-            guard case .api(_, nil) = fault.kind, !kinds.isEmpty else { return nil }
+            guard case .api(let kind, nil) = fault.kind, kind.dependsOnWrite, !kinds.isEmpty else { return nil }
             let writes = struck.filter { $0.fault == fault.beginning(at: $0.write) }.map(\.write)
             let met = Set(writes.compactMap { kinds.indices.contains($0 - 1) ? kinds[$0 - 1] : nil })
             return "\(fault): writes \(writes.count), kinds \(met.count)"

@@ -3,7 +3,11 @@ import ChaosCore
 
 extension APIFault {
     /// It strikes the operator's process, so it needs `--run`.
-    var strikesProcess: Bool { [.crash, .rewind, .freezeOperator].contains(self) }
+    var strikesProcess: Bool { [.crash, .rewind, .freezeOperator, .restartOperator].contains(self) }
+    /// It strikes when the operator has done its work.
+    var awaitsRest: Bool { [.rewind, .restartOperator].contains(self) }
+    /// It has another effect at each write.
+    var dependsOnWrite: Bool { self != .restartOperator }
     /// It begins after its write, before the reply. The others begin before their write.
     var followsWrite: Bool { [.crash, .freezeOperator].contains(self) }
     /// An operator may end because of it. The answers 409 and 410, and late events, are part of every working day.

@@ -47,7 +47,7 @@ package struct TestPlan: Sendable {
     /// A fault's moment does not depend on the rest of the list, so that its round can be repeated alone.
     private func moments(of fault: TestFault, writes: Int) -> [Int] {
         if case .api(_, let write?) = fault.kind { return [write] }
-        guard writes > 0 else { return [0] }
+        guard writes > 0, fault.api?.dependsOnWrite != false else { return [0] }
         if fault.api == .crash { return Array(1...writes) }
         let last = fault.api?.allowsProgress == true ? max(1, writes - APIFault.requestsMax + 1) : writes
         var generator = SeededGenerator(seed: seed, for: fault.description)

@@ -53,7 +53,7 @@ package struct APICall: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The call as a rule of RBAC sees it, without its object.
-    var right: APICall {
+    package var right: APICall {
         var call = self
         (call.name, call.selector, call.writesLock) = (nil, "", false)
         return call

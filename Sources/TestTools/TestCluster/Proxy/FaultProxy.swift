@@ -9,7 +9,7 @@ import Synchronization
 struct FaultProxy: HTTPService {
     /// Where the tested user stands among its writes, which count from 1.
     enum Progress: Sendable {
-        case before(write: Int)
+        case before(write: Int, APICall)
         case after(write: Int)
     }
 
@@ -50,19 +50,32 @@ struct FaultProxy: HTTPService {
         _ arrival: WriteLog.Arrival, _ request: HTTPRequest, _ response: HTTPResponseWriter
     ) async throws -> Int {
         let call = arrival.call
-        if call.isWork { await reach(.before(write: traffic.with { $0.log.changes } + 1)) }
+        if call.isWork { await reach(.before(write: traffic.with { $0.log.changes } + 1, call)) }
         switch traffic.with({ $0.interference.treat(call) }) {
         case .pass: break
         case .changeObjectFirst: traffic.note(await rival.change(call))
         case .refuse(let refusal):
             response.refuse(refusal)
             return record(arrival, status: refusal.code)
+        case .throttle:
+            response.send(
+                status: 429, headers: [("content-type", "text/plain; charset=utf-8"), ("retry-after", "1")],
+                body: ByteBuffer(string: "Too many requests, please try again later.\n"))
+            return record(arrival, status: 429)
         }
         if call.isWrite { return try await write(arrival, request, response) }
         guard call.verb == .watch, request.upgradeProtocol == nil else {
             return record(arrival, status: try await upstream.relay(dated(request, call), response))
         }
         let stream = try await upstream.open(request, response)
+        if stream.status == 200, traffic.with({ $0.interference.hasExpired { request.query($0) } }) {
+            // As in kube-apiserver, the status is 200, and the only event is the error.
+            response.write(try WatchFrames.expiry(stream.watchEncoding))
+            response.end()
+            stream.body.cancel()
+            traffic.with { $0.log.noteIdle("\(call): 410, its version has expired", at: traffic.clock.now) }
+            return record(arrival, status: 410)
+        }
         let watch = Traffic.Watch(
             response: response, encoding: stream.watchEncoding, call: call, caller: arrival.caller,
             hasTimeout: request.query("timeoutSeconds").flatMap { Int($0) } ?? 0 > 0)
@@ -93,7 +106,7 @@ struct FaultProxy: HTTPService {
     ) async throws -> Int {
         // The reply to an eviction does not say which pod has gone.
         let pod: JSON? = arrival.call.isEviction ? try await rival.find(arrival.call) : .none
-        let answer = try await upstream.http.send(try upstream.outgoing(request))
+        let answer = try await send(arrival.call, request)
         let evicted: JSON? = answer.status < 300 ? pod : .none
         let (object, now) = (evicted ?? Self.object(in: answer.body), traffic.clock.now)
         let number: Int? = traffic.with { state in
@@ -113,6 +126,21 @@ struct FaultProxy: HTTPService {
         }
         response.send(status: answer.status, headers: Upstream.passed(answer.headers), body: answer.body)
         return answer.status
+    }
+
+    /// After the restart of a finished operator, the rival reads the object before and after each write. A reply does
+    /// not tell what its write has changed.
+    private func send(_ call: APICall, _ request: HTTPRequest) async throws -> HTTPClientResponse {
+        let outgoing = try upstream.outgoing(request)
+        guard call.isWork, traffic.with({ $0.log.restart.isFinished }) else {
+            return try await upstream.http.send(outgoing)
+        }
+        let before: JSON? = call.name == nil ? .none : try await rival.find(call)
+        let answer = try await upstream.http.send(outgoing)
+        guard (200..<300).contains(answer.status) else { return answer }
+        let after: JSON? = call.name == nil ? Self.object(in: answer.body) : try await rival.find(call)
+        traffic.with { $0.log.restart.record(call, before: before, after: after) }
+        return answer
     }
 
     /// A reply in another form, such as YAML, shows no revision, so its write counts as a change.

@@ -9,6 +9,8 @@ struct FieldReader: Sendable {
     /// Numbers whose names have these endings count steps or take what is free. Two rounds can agree on them by chance.
     private static let counters: [String] = ["resourceversion", "generation", "revision", "nodeport"]
     private static let bookkeeping: Set<String> = ["managedFields", Rival.annotation, ElectionLock.annotation]
+    /// Stands for any time.
+    static let time: String = "a time"
     private static let shownCharactersMax: Int = 120
     let nodes: Set<String>
     var masks: Bool = true
@@ -40,17 +42,16 @@ struct FieldReader: Sendable {
         return fields.mapValues { $0.sorted() }
     }
 
-    /// A hash of the true values at each path whose times, addresses or nodes `fields` hides.
-    func masked(among fields: FieldValues, of object: JSON, in resource: GroupVersionResource) -> [String: Int] {
+    /// The true values at each path whose times, addresses, nodes or counters `fields` hides.
+    func masked(among fields: FieldValues, of object: JSON, in resource: GroupVersionResource) -> FieldValues {
         FieldReader(nodes: nodes, masks: false).fields(of: [object], in: resource).filter { fields[$0] != $1 }
-            .mapValues(\.hashValue)
     }
 
     private func collect(_ value: JSON, at path: [String], into fields: inout FieldValues) {
         if path.last == "conditions", let type = value["type"]?.string, let status = value["status"]?.string {
             collect(.string(status), at: path + [type], into: &fields)
         } else if let object = value.object, !Self.meansSomething(empty: object, at: path) {
-            for member in object where !Self.isIncidental(member) {
+            for member in object where !isIncidental(member, at: path) {
                 collect(member.value, at: path + [member.key], into: &fields)
             }
         } else if let elements = value.array {
@@ -60,10 +61,11 @@ struct FieldReader: Sendable {
         }
     }
 
-    private static func isIncidental(_ member: JSONObject.Member) -> Bool {
+    private func isIncidental(_ member: JSONObject.Member, at path: [String]) -> Bool {
         let isNumber: Bool = member.value.int != nil || member.value.string?.allSatisfy(\.isNumber) == true
-        return bookkeeping.contains(member.key)
-            || (isNumber && counters.contains(where: member.key.lowercased().hasSuffix))
+        return Self.bookkeeping.contains(member.key)
+            || (isNumber && (masks || path.first == "metadata")
+                && Self.counters.contains(where: member.key.lowercased().hasSuffix))
     }
 
     /// An empty rule or selector allows everything. In the metadata or the status, it is a remainder of past entries.
@@ -75,6 +77,6 @@ struct FieldReader: Sendable {
         guard masks, let text = value.string else { return value.text }
         if nodes.contains(text) { return "a node" }
         if IPAddress(text) != nil { return "an address" }
-        return Timestamp.parse(text) != nil ? "a time" : value.text
+        return Timestamp.parse(text) != nil ? Self.time : value.text
     }
 }

@@ -6,6 +6,8 @@ package struct Interference: Sendable {
     package enum Treatment: Equatable, Sendable {
         case pass
         case refuse(StatusError)
+        /// 429 with `Retry-After`. The filters of kube-apiserver send it as plain text, and not as a Status.
+        case throttle
         /// A made-up 409 would not do: a client may rely on the watch event that follows every real conflict.
         case changeObjectFirst
     }
@@ -18,6 +20,11 @@ package struct Interference: Sendable {
     var effects: Int = 0
     /// The revision to which `rewind` goes back.
     package var pastRevision: String = ""
+    /// The verb, resource and namespace that `throttle` refuses, as the full priority level of a FlowSchema does. If it
+    /// is nil, `throttle` refuses every request but those for Leases.
+    package var throttled: APICall?
+    /// The oldest revision from which a watch can begin. It never falls.
+    private var oldestRevision: UInt64 = 0
 
     package init(seed: UInt64) { self.seed = seed }
 
@@ -30,15 +37,30 @@ package struct Interference: Sendable {
         return true
     }
 
-    package mutating func end(_ fault: APIFault) { active[fault] = nil }
+    package mutating func end(_ fault: APIFault) {
+        active[fault] = nil
+        if fault == .throttle { throttled = nil }
+    }
+
+    /// Drops the events up to `revision`, as the watch cache of kube-apiserver does when it lists again.
+    package mutating func expire(before revision: String) {
+        oldestRevision = max(oldestRevision, UInt64(revision) ?? 0)
+    }
+
+    /// Whether a watch with this query needs events that have expired. A watch that begins with the state needs none.
+    package func hasExpired(query: (String) -> String?) -> Bool {
+        guard let revision = query("resourceVersion").flatMap({ UInt64($0) }), revision > 0 else { return false }
+        return revision < oldestRevision && ["false", "0"].contains(query("sendInitialEvents")?.lowercased() ?? "0")
+    }
 
     package mutating func treat(_ call: APICall) -> Treatment {
         if has(.outage) {
             effects += 1
             return .refuse(Status.serviceUnavailable("tern test: the API is away"))
         }
-        if !call.isLease, strikes(.throttle, call) {
-            return .refuse(Status.tooManyRequests("tern test: too many requests", retryAfterSeconds: 1))
+        if has(.throttle), !call.isLease, throttled.map({ $0 == call.right }) ?? true {
+            effects += 1
+            return .throttle
         }
         let isUpdate = call.isWork && [.update, .patch].contains(call.verb)
         return isUpdate && strikes(.conflict, call) ? .changeObjectFirst : .pass

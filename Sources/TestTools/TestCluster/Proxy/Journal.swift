@@ -9,21 +9,31 @@ package struct Journal: Sendable {
         let call: APICall
         /// The object's name as `FieldReader` gives it.
         let name: String
+        let isCreation: Bool
         var fields: FieldValues
         /// See `FieldReader.masked`.
-        var masked: [String: Int] = [:]
+        var masked: FieldValues = [:]
         /// The paths that differ from those of the last write to this object.
         var changed: [String] = []
 
         var resource: String { call.resource.groupResource }
+        var hasOwner: Bool { fields["metadata.ownerReferences.uid"] != nil }
         /// Writes of two rounds with the same step correspond to each other.
         var step: String { "\(call.verb.rawValue) \(resource) \(name) \(call.subresource ?? "")" }
+    }
+
+    /// A request that has changed nothing.
+    struct Attempt: Sendable {
+        let call: APICall
+        /// The status; nil if the request has succeeded.
+        let refusal: Int?
     }
 
     struct Line: Sendable {
         let at: Moment
         let text: String
         var write: Write?
+        var attempt: Attempt?
         var repeats: Int = 1
     }
 
@@ -61,20 +71,24 @@ package struct Journal: Sendable {
 
     mutating func add(_ write: Write, at now: Moment) {
         var write = write
-        let kept = write.fields.sorted { $0.key < $1.key }.prefix(Self.fieldsMax)
-        write.fields = FieldValues(uniqueKeysWithValues: kept.map { ($0.key, Self.shortened($0.value)) })
-        write.masked = write.masked.filter { write.fields[$0.key] != nil }
+        (write.fields, write.masked) = (Self.bounded(write.fields), Self.bounded(write.masked))
         if write.call.verb != .delete {
             let uid: [String] = write.fields["metadata.uid"] ?? []
             let earlier = (tail.isEmpty ? head : tail).last { !uid.isEmpty && $0.write?.fields["metadata.uid"] == uid }
             let before: FieldValues = earlier?.write?.fields ?? [:]
             // The reply also shows what others have changed since. The status is seldom written along with the rest.
-            var paths = Set(before.keys).union(write.fields.keys).filter { before[$0] != write.fields[$0] }
-            if paths.isEmpty { paths = Set(write.masked.filter { earlier?.write?.masked[$0] != $1 }.keys) }
-            let own = paths.filter { $0.hasPrefix("status.") == (write.call.subresource == "status") }
-            write.changed = (own.isEmpty ? paths : own).sorted()
+            let plain = Set(before.keys).union(write.fields.keys).filter { before[$0] != write.fields[$0] }
+            let hidden = Set(write.masked.filter { earlier?.write?.masked[$0] != $1 }.keys)
+            let isStatus = write.call.subresource == "status"
+            let own = [plain, hidden].map { paths in paths.filter { $0.hasPrefix("status.") == isStatus } }
+            write.changed = (own + (isStatus ? [] : [plain, hidden])).first { !$0.isEmpty }?.sorted() ?? []
         }
         append(Line(at: now, text: "write \(write.number): \(write.call)", write: write))
+    }
+
+    private static func bounded(_ fields: FieldValues) -> FieldValues {
+        let kept = fields.sorted { $0.key < $1.key }.prefix(fieldsMax)
+        return FieldValues(uniqueKeysWithValues: kept.map { ($0.key, shortened($0.value)) })
     }
 
     private static func shortened(_ values: [String]) -> [String] {
@@ -83,11 +97,16 @@ package struct Journal: Sendable {
             ? values : ["\(bytes) bytes with the hash \(UInt32(truncatingIfNeeded: values.hashValue))"]
     }
 
+    mutating func noteIdle(_ attempt: Attempt, at now: Moment) {
+        let answer: String = attempt.refusal.map { "\($0)" } ?? "no change"
+        noteIdle(Line(at: now, text: "\(attempt.call): \(answer)", attempt: attempt))
+    }
+
     /// Requests without an effect often take turns, and would push the writes out of sight.
-    mutating func noteIdle(_ text: String, at now: Moment) {
-        if repeats(text, amongLast: min(idleLines, 20)) { return }
+    mutating func noteIdle(_ line: Line) {
+        if repeats(line.text, amongLast: min(idleLines, 20)) { return }
         let before = idleLines
-        append(Line(at: now, text: text))
+        append(line)
         idleLines = before + 1
     }
 

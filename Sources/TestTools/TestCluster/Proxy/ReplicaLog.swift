@@ -39,6 +39,8 @@ package struct ReplicaLog: Sendable {
     private var awaitsElection: Bool = false
     private var lastReturn: Moment = 0
     private var lastRequests: [Moment?]
+    /// The locks of elections: a process has renewed or lost each of them, and none has given it up.
+    private(set) var elections: Set<ElectionLock> = []
 
     package init(replicas: Int) {
         (processes, lastRequests) = (
@@ -90,8 +92,12 @@ package struct ReplicaLog: Sendable {
     mutating func follow(_ lock: ElectionLock, _ object: JSON, by caller: Caller, at now: Moment) -> Bool {
         guard lives(caller) else { return false }
         let earlier = processes[caller.replica].locks.removeValue(forKey: lock)
-        guard let milliseconds = ElectionLock.milliseconds(of: object) else { return false }
+        guard let milliseconds = ElectionLock.milliseconds(of: object) else {
+            elections.remove(lock)
+            return false
+        }
         lose(lock)
+        if earlier != nil { elections.insert(lock) }
         if awaitsElection { lastReturn = now }
         (processes[caller.replica].lost, awaitsElection) = (nil, false)
         processes[caller.replica].locks[lock] = Tenure(
@@ -105,6 +111,7 @@ package struct ReplicaLog: Sendable {
             guard let tenure = processes[index].locks.removeValue(forKey: lock) else { continue }
             (processes[index].lost, processes[index].hasCause) = ((lock, tenure.milliseconds), true)
             awaitsElection = true
+            elections.insert(lock)
         }
     }
 

@@ -20,6 +20,8 @@ package struct WriteLog: Sendable {
     package private(set) var journal: Journal = Journal()
     package var replicas: ReplicaLog
     package var deletions: DeletionLog = DeletionLog()
+    package var replacements: ReplacementLog = ReplacementLog()
+    package var restart: RestartLog
     package private(set) var refusals: RefusalLog = RefusalLog()
     package private(set) var changes: Int = 0
     /// The writes, also those that have failed or changed nothing.
@@ -37,6 +39,7 @@ package struct WriteLog: Sendable {
         (self.exemptions, self.replicas, reader) = (
             exemptions, ReplicaLog(replicas: replicas), FieldReader(nodes: nodes)
         )
+        restart = RestartLog(exemptions)
     }
 
     var lastRepetition: (at: Moment, call: APICall)? {
@@ -69,10 +72,11 @@ package struct WriteLog: Sendable {
         if call.isLease, call.isWrite, hasSucceeded { follow(arrival, lock: object, at: now) }
         if call.isWrite { attempts += 1 }
         if call.isWork { deletions.record(call, status: status, object: object) }
+        if call.isWork, hasSucceeded { countReplacements(call, status: status, object: object) }
         call = named
         guard hasChanged else {
             if call.isWork || isForbidden {
-                journal.noteIdle("\(call): \(hasSucceeded ? "no change" : "\(status)")", at: now)
+                journal.noteIdle(Journal.Attempt(call: call, refusal: hasSucceeded ? nil : status), at: now)
             }
             return false
         }
@@ -82,9 +86,18 @@ package struct WriteLog: Sendable {
         let name = object.name.isEmpty ? call.qualifiedName : FieldReader.name(of: object)
         let fields = call.verb == .delete ? [:] : reader.fields(of: [object], in: call.resource)
         let masked = call.verb == .delete ? [:] : reader.masked(among: fields, of: object, in: call.resource)
-        journal.add(Journal.Write(number: changes, call: call, name: name, fields: fields, masked: masked), at: now)
+        let write = Journal.Write(
+            number: changes, call: call, name: name, isCreation: status == 201 && call.subresource == nil,
+            fields: fields, masked: masked)
+        journal.add(write, at: now)
         if let lock = arrival.missingLock, writesWithoutLock[lock] == nil { writesWithoutLock[lock] = call }
         return true
+    }
+
+    private mutating func countReplacements(_ call: APICall, status: Int, object: JSON) {
+        let resource = call.resource.groupResource
+        let judged = exemptions.hasEntry(for: resource) ? exemptions.remainder(of: object, in: resource) : object
+        replacements.record(call, status: status, object: judged, generation: object.generation)
     }
 
     private mutating func isChange(_ call: APICall, _ object: JSON) -> Bool {
@@ -115,4 +128,6 @@ package struct WriteLog: Sendable {
     }
 
     package mutating func note(_ text: String, at now: Moment) { journal.note(text, at: now) }
+
+    mutating func noteIdle(_ text: String, at now: Moment) { journal.noteIdle(Journal.Line(at: now, text: text)) }
 }

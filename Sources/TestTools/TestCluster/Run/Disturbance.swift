@@ -3,7 +3,7 @@ import ChaosCore
 import NetHTTP
 
 struct Disturbance {
-    /// The length of a fault begins when the killed operator is gone, and for `rewind` when its successor works.
+    /// The length of a fault begins when the killed operator is gone, and after a restart when it works again.
     private static let returnMillisecondsMax: Int = 90_000
     let fault: APIFault
     let traffic: Traffic
@@ -30,7 +30,7 @@ struct Disturbance {
         else {
             throw TestObstacle("the operator still watches after SIGKILL; --run must not hand it to another program")
         }
-        if fault == .rewind {
+        if fault.awaitsRest {
             // Many operators list only after they have won their Lease.
             _ = try await poll(milliseconds: Self.returnMillisecondsMax) {
                 traffic.with { $0.log.replicas.exits >= exits + replicas.count && $0.log.replicas.workingSince != nil }
@@ -53,7 +53,13 @@ struct Disturbance {
             traffic.with { $0.interference.effects += 1 }
             kill(victim)
         case .rewind:
-            traffic.with { $0.log.deletions.replaysPast = true }
+            traffic.with { state in
+                state.log.deletions.replaysPast = true
+                state.log.replacements.isExcused = true
+            }
+            for replica in replicas.indices { kill(replica) }
+        case .restartOperator:
+            traffic.with { $0.interference.effects += 1 }
             for replica in replicas.indices { kill(replica) }
         case .freezeOperator:
             traffic.with { state in
@@ -72,10 +78,12 @@ struct Disturbance {
     private func end() async throws {
         if fault == .outage || fault == .freezeOperator { try await takeExpiredLocks() }
         if fault == .freezeOperator { replicas[victim].setFrozen(false) }
+        let oldest: String? = fault == .expire ? try await rival.revision() : nil
         // In one step, so that no watch goes on after it has missed an event. A silent watch ends as if the time that
         // its client has asked for were over; without such a time it stays silent.
         let (ended, silent): ([Traffic.Watch], [Traffic.Watch]) = traffic.with { state in
             state.interference.end(fault)
+            if let oldest { state.interference.expire(before: oldest) }
             let ended = state.removeWatches { fault == .expire || (fault == .silence && $0.isSilent && $0.hasTimeout) }
             return (ended, state.watches.values.filter { fault == .silence && $0.isSilent })
         }

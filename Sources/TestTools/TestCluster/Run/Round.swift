@@ -18,6 +18,11 @@ struct Round: Sendable {
     private let isAlone: Bool
     private var helpers: [Task<Void, any Error>] = []
     private var exhibits: [RoundResult.Exhibit] = []
+    private let outputs: [OutputIndex]
+    /// The log before the first drift, whose writes do not count as those of the round.
+    private var finishedLog: WriteLog?
+    /// The deletions to make after the round; nil lets the round choose. Afterwards, those that the operator answered.
+    var drifts: [Drift]?
     private(set) var result: RoundResult
     private(set) var state: EndState = EndState()
     /// As of the last verdict.
@@ -26,6 +31,7 @@ struct Round: Sendable {
     init(_ result: RoundResult, _ site: TestSite, masters: Int, baseline: Baseline?, isAlone: Bool) async throws {
         cluster = try await RoundCluster(site, result.planned, masters: masters)
         (self.result, self.baseline, self.isAlone, conduct) = (result, baseline, isAlone, cluster.conduct)
+        outputs = cluster.replicas.map { OutputIndex($0) }
     }
 
     private var settings: TestSettings { cluster.site.settings }
@@ -72,6 +78,7 @@ struct Round: Sendable {
         guard let script = settings.operatorScript else { return true }
         for replica in cluster.replicas.indices {
             helpers.append(Task { [cluster] in try await Self.keep(replica, of: cluster, script: script) })
+            helpers.append(Task { [cluster, outputs] in try await outputs[replica].run(cluster.site.clock) })
         }
         _ = try await poll(milliseconds: max(60_000, settings.settleMilliseconds)) { [cluster] in
             cluster.traffic.with { $0.log.replicas.haveAllCalled || $0.log.replicas.exits >= 3 }
@@ -99,13 +106,15 @@ struct Round: Sendable {
             milliseconds: settings.commandMilliseconds)
         let hasSucceeded = judge(status, of: command, named: settings.command[0], wasShown: isAlone)
         if hasSucceeded, settings.operatorScript != nil || !settings.checkScripts.isEmpty {
-            if cluster.striker.awaitsRest {
+            if cluster.striker.deferred == .rewind {
                 let since = now
                 _ = try await poll(milliseconds: settings.settleMilliseconds) { [self] in isAtRest(since: since) }
                 await cluster.striker.reachRest()
             }
             try await settle(known)
-            return requireWork()
+            if cluster.striker.deferred == .restartOperator, !result.hasFailed { try await restart(known) }
+            requireWork()
+            return try await causeDrifts(known)
         }
         if !hasSucceeded, !cluster.striker.hasUnplannedFaults, let failure = cluster.shelter.failure {
             throw TestObstacle("the command failed after a request that no fault should have met: \(failure)")
@@ -119,6 +128,35 @@ struct Round: Sendable {
         }
         // Masters that do not recover would be the cause of a failure.
         if result.planned?.fault.strikesHosts != false { try await waitForFaults() }
+    }
+
+    /// All verdicts hold, so a new process of the operator has nothing to do.
+    private mutating func restart(_ known: () -> Set<[String]>) async throws {
+        cluster.traffic.with { $0.log.restart.isFinished = true }
+        await cluster.striker.reachRest()
+        try await settle(known)
+        cluster.traffic.with { $0.log.restart.isFinished = false }
+    }
+
+    /// A round without faults only learns which deletions the operator answers before it is at rest again.
+    private mutating func causeDrifts(_ known: () -> Set<[String]>) async throws {
+        guard settings.operatorScript != nil, !settings.plan.isEmpty, !result.hasFailed, !cluster.striker.isPending
+        else { return }
+        finishedLog = log
+        var answered: [Drift] = []
+        for drift in drifts ?? Drift.choices(in: state, after: conduct) {
+            let (since, round) = (now, self)
+            let isPatient = baseline != nil && !known().contains(RoundResult.signature(.drift, drift.breach))
+            let limit = since + settings.settleMilliseconds + quietMilliseconds
+            let isAnswered = try await drift.cause(cluster.client, note: cluster.traffic.note) {
+                round.now >= limit || (!isPatient && round.isAtRest(since: since))
+            }
+            if isAnswered == true { answered.append(drift) }
+            guard baseline != nil, let isAnswered else { continue }
+            result.judge(.drift, isAnswered ? [] : [drift.breach])
+            if !isAnswered { break }
+        }
+        drifts = answered
     }
 
     /// The verdicts cannot see a fault's harm to an operator that never writes.
@@ -229,7 +267,8 @@ struct Round: Sendable {
 
     private mutating func collect() {
         let (traffic, now) = (cluster.traffic.with { $0 }, now)
-        (result.writes, result.exits) = (traffic.log.changes, traffic.log.replicas.exits)
+        let counted = finishedLog ?? traffic.log
+        (result.writes, result.exits) = (counted.changes, counted.replicas.exits)
         result.milliseconds = now - result.began
         let needsEffect = result.planned?.fault.strikesHosts == false
         result.hasMissed = cluster.striker.isPending || (needsEffect && traffic.interference.effects == 0)
@@ -242,8 +281,19 @@ struct Round: Sendable {
         let calm = baseline?.conduct.map(\.log.journal) ?? []
         let writes = WriteComparison(traffic.log.journal, calm: calm, began: result.began)
         let title = calm.isEmpty ? "the writes:" : "the writes (\(WriteComparison.legend)):"
+        let struck = result.strikes.first?.began
+        let cause =
+            result.obstacle == nil ? FailureCause.find(in: counted.journal, calm: calm, since: struck ?? 0) : nil
+        result.cause = cause?.text
         result.exhibits =
             [RoundResult.Exhibit(title: title, lines: writes.lines, excerpt: writes.excerpt)]
-            + cluster.replicas.map { Self.output(of: $0) } + exhibits
+            + outputs.map { output(of: $0, since: cause?.at ?? struck) } + exhibits
+    }
+
+    private func output(of index: OutputIndex, since: Moment?) -> RoundResult.Exhibit {
+        var exhibit = Self.output(of: index.process)
+        guard let since, case let lines = index.excerpt(since: since), !lines.isEmpty else { return exhibit }
+        exhibit.excerpt = ["(from \(seconds(max(0, since - result.began))) s on)"] + lines
+        return exhibit
     }
 }

@@ -6,10 +6,10 @@ struct RoundResult: Sendable {
     struct Exhibit: Sendable {
         let title: String
         let lines: [String]
-        let excerpt: [String]
+        var excerpt: [String]
     }
 
-    private static let breachesMax: Int = 50
+    private static let placesShownMax: Int = 5
     let name: String
     /// nil in a round without faults.
     let planned: PlannedFault?
@@ -23,6 +23,8 @@ struct RoundResult: Sendable {
     var writes: Int = 0
     var exits: Int = 0
     var exhibits: [Exhibit] = []
+    /// Where a failed round went wrong, if its writes tell that.
+    var cause: String?
     /// How Tern has failed.
     var obstacle: String?
 
@@ -35,23 +37,38 @@ struct RoundResult: Sendable {
     var failures: [String] {
         if let obstacle { return ["Tern failed: \(obstacle)"] }
         return Promise.allCases.flatMap { promise in
-            (breaches[promise] ?? []).map { breach in
-                "expected that \(promise.rawValue), but \(breach.object): \(breach.text)"
-                    + (breach.remedy.map { " (if that is intended: --ignore \(shellWord($0)))" } ?? "")
-            }
+            (breaches[promise] ?? []).map { "expected that \(promise.rawValue), but \(Self.text(of: $0))" }
         }
+    }
+
+    /// The cause, and then the failures.
+    var explanation: [String] { (cause.map { [$0] } ?? []) + failures }
+
+    private static func text(of breach: Breach) -> String {
+        let all = [breach] + breach.consequences
+        let others = Set(all.map(\.object)).subtracting([breach.object]).sorted()
+        let shown = others.prefix(placesShownMax) + (others.count > placesShownMax ? ["..."] : [])
+        let flags = Set(all.compactMap(\.remedy)).sorted().prefix(Breach.findingsMax).map {
+            "--ignore \(shellWord($0))"
+        }
+        return "\(breach.object): \(breach.text)"
+            + (others.isEmpty ? "" : "; that also shows in \(shown.joined(separator: ", "))")
+            + (flags.isEmpty ? "" : " (if that is intended: \(flags.joined(separator: " ")))")
     }
 
     /// The same bug has the same signature in each round, whatever its wrong values are.
     func signatures(where isWanted: (Promise) -> Bool = { _ in true }) -> Set<[String]> {
         Set(
-            breaches.filter { isWanted($0.key) }.flatMap { promise, found in
-                found.map { [promise.rawValue, $0.object, $0.remedy ?? ""] }
-            })
+            breaches.filter { isWanted($0.key) }.flatMap { promise, found in found.map { Self.signature(promise, $0) } }
+        )
+    }
+
+    static func signature(_ promise: Promise, _ breach: Breach) -> [String] {
+        [promise.rawValue, breach.object, breach.remedy ?? ""]
     }
 
     mutating func judge(_ promise: Promise, _ found: [Breach]) {
-        breaches[promise] = Array(found.prefix(Self.breachesMax))
+        breaches[promise] = Array(found.prefix(Breach.findingsMax))
     }
 
     static let headings: [String] = ["ROUND", "WRITES", "RESTARTS", "TIME", "VERDICT"]

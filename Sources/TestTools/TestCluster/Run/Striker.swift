@@ -5,7 +5,7 @@ import Synchronization
 final class Striker: Sendable {
     private struct State {
         var pending: PlannedFault?
-        /// A `rewind` that has met its write. It strikes when the operator has done its work.
+        /// A fault that has met its write, and strikes when the operator has done its work.
         var deferred: TestFault?
         var tasks: [Task<Void, Never>] = []
         /// The number of faults that must end before a verdict.
@@ -44,7 +44,8 @@ final class Striker: Sendable {
     }
 
     var isPending: Bool { state.withLock { $0.pending != nil || $0.deferred != nil } }
-    var awaitsRest: Bool { state.withLock { $0.deferred != nil } }
+    /// The fault that `reachRest` begins.
+    var deferred: APIFault? { state.withLock { $0.deferred?.api } }
     var hasUnplannedFaults: Bool { state.withLock { $0.hasUnplannedFaults } }
     var isBlocking: Bool { state.withLock { $0.blocking > 0 } }
 
@@ -67,13 +68,17 @@ final class Striker: Sendable {
         let due: TestFault? = state.withLock { state in
             guard let planned = state.pending else { return nil }
             switch progress {
-            case .before(let write): if write < planned.write || planned.fault.api?.followsWrite == true { return nil }
+            case .before(let write, _):
+                if write < planned.write || planned.fault.api?.followsWrite == true { return nil }
             case .after(let write): if write < planned.write { return nil }
             }
-            if planned.fault.api == .rewind { state.deferred = planned.fault }
+            if planned.fault.api?.awaitsRest == true { state.deferred = planned.fault }
             return state.pending.take()?.fault
         }
-        guard let due else { return }
+        guard let due, due.api != .restartOperator else { return }
+        if case .before(_, let call) = progress, due.api == .throttle {
+            traffic.with { $0.interference.throttled = call.right }
+        }
         guard due.api == .rewind else {
             for await _ in start(due, isPlanned: true, replica: replica) { break }
             return
@@ -163,6 +168,7 @@ final class Striker: Sendable {
             let disturbance = Disturbance(kind, traffic: traffic, rival: rival, replicas: replicas, victim: victim)
             try await disturbance.perform(milliseconds: fault.milliseconds) { struck([]) }
         case .host(let choice):
+            if choice.touchesWorkers { traffic.with { $0.log.replacements.isExcused = true } }
             let shelters = isPlanned && choice.touchesMasters
             defer { if shelters { shelter.open() } }
             if shelters { try await shelter.close() }

@@ -70,7 +70,9 @@ package struct TestReport: Sendable {
     /// For a terminal. A round with nothing but known findings needs no second explanation.
     func text(of round: RoundResult, explains: Bool) -> String {
         let cells = round.cells
-        let head = "tern test: \(cells[0]): \(cells[4]) (writes \(cells[1]), restarts \(cells[2]), \(cells[3]))"
+        let head =
+            "tern test: \(cells[0]): \(cells[4]) (writes \(cells[1]), restarts \(cells[2]), \(cells[3]))"
+            + (round.cause.map { ": \($0)" } ?? "")
         return ([head] + round.failures + (explains ? details(of: round, \.excerpt) : [])).joined(separator: "\n  ")
     }
 
@@ -85,7 +87,7 @@ package struct TestReport: Sendable {
     package var junit: String {
         var cases = rounds.map { round in
             var item = JUnitReport.Case(
-                name: round.name, milliseconds: round.milliseconds, failures: round.failures,
+                name: round.name, milliseconds: round.milliseconds, failures: round.explanation,
                 output: details(of: round, \.lines).joined(separator: "\n"))
             if !round.hasFailed, round.hasMissed { item.skipReason = "the fault found nothing to strike" }
             return item
@@ -110,13 +112,13 @@ package struct TestReport: Sendable {
         var summary = ReportPage.Summary(
             headline: headline, facts: facts + coverage.enumerated().map { ($0 == 0 ? "coverage" : "", $1) },
             headings: RoundResult.headings, rows: ordered.map { ($0.cells, $0.hasPassed) })
-        for (index, round) in failed.enumerated() { summary.reasons[index] = (round.failures[0], index) }
+        for (index, round) in failed.enumerated() { summary.reasons[index] = (round.explanation[0], index) }
         var page = ReportPage(record, summary)
         var explained: Set<[String]> = []
         page.logs = failed.map { round in
             defer { explained.formUnion(round.signatures()) }
             let isNews = round.obstacle != nil || !round.signatures().isSubset(of: explained)
-            return ("Round: \(round.name)", round.failures + details(of: round, \.lines), isNews)
+            return ("Round: \(round.name)", round.explanation + details(of: round, \.lines), isNews)
         }
         return page.html
     }

@@ -14,6 +14,8 @@ package final class TestRun: Sendable {
         /// The other running rounds, each with the end of its start.
         var playing: [ObjectIdentifier: (traffic: Traffic, since: Moment)] = [:]
         var signatures: Set<[String]> = []
+        /// The deletions that every round without faults has answered; nil before the first.
+        var drifts: [Drift]?
         var kept: Round?
         var lastSaved: Moment?
     }
@@ -122,6 +124,10 @@ package final class TestRun: Sendable {
         if faults.count < plan.faults.count {
             tell("tern test: rewind is left out, because the operator sends no list with resourceVersion=0")
         }
+        if let drifts = state.withLock({ $0.drifts }), !drifts.isEmpty {
+            let objects = drifts.map(\.description).joined(separator: " and ")
+            tell("tern test: after each round, the operator must react to the deletion of \(objects)")
+        }
         let search = settings.budgetMilliseconds.map { _ in
             FaultSearch(plan, faults: faults, kinds: shortest.journal.kinds)
         }
@@ -183,6 +189,7 @@ package final class TestRun: Sendable {
         _ result: RoundResult, masters: Int, baseline: Baseline? = nil, isAlone: Bool, mayKeep: Bool = true
     ) async throws -> Round {
         var round = try await Round(result, site, masters: masters, baseline: baseline, isAlone: isAlone)
+        round.drifts = state.withLock { $0.drifts }
         let traffic: Traffic = round.cluster.traffic
         func started() {
             state.withLock { state in
@@ -213,6 +220,9 @@ package final class TestRun: Sendable {
             if result.obstacle == nil { state.signatures.formUnion(result.signatures()) }
             if let index = state.running.firstIndex(where: { $0.name == result.name }) {
                 state.running.remove(at: index)
+            }
+            if result.planned == nil, let answered = round.drifts {
+                state.drifts = (state.drifts ?? answered).filter(answered.contains)
             }
             state.report.rounds.append(result)
             (state.report.length, state.report.requests) = (site.clock.now, requests)

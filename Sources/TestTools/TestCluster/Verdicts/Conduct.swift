@@ -22,12 +22,25 @@ package struct Conduct: Sendable {
                 breach(.leases, lock.resource.groupResource, "\(lock)", "after a rival took it came \(call)")
             }
         ]
-        if !calm.isEmpty {
+        if calm.isEmpty {
+            found[.recovery] = vacantElections(since: disturbed)
+        } else {
             let forbidden = calm.reduce(log.refusals.forbidden) { $0.subtracting($1.log.refusals.forbidden) }
             found[.rights] = forbidden.compactMap { breach(.rights, $0, "\($0) is forbidden") }
             found[.pause, default: []] += log.refusals.loopsWithNewNames(usual: calm.map(\.log.attempts).max() ?? 0)
                 .compactMap { breach(.repeats, $0, "create was repeated in a hot loop, each time with another name") }
-            found[.deletion] = deletions(calm.map(\.log.deletions.counts))
+            found[.deletion] = excess(log.deletions.counts, over: calm.map(\.log.deletions.counts), .deletions) {
+                "it was deleted \(times($0))"
+            }
+            found[.replacement] = ReplacementLog.Cause.allCases.flatMap { cause in
+                let usual = calm.map { $0.log.replacements.counts[cause] ?? [:] }
+                return excess(log.replacements.counts[cause] ?? [:], over: usual, .replacements, text: cause.text)
+            }
+            if log.restart.isFinished {
+                found[.restart] = log.restart.changes.map {
+                    Breach(object: $0.object, text: $0.text, remedy: $0.remedy)
+                }
+            }
             found[.recovery] = lostWatches(calm) + lostLocks(calm, since: disturbed)
         }
         return found.mapValues { Set($0).sorted { ($0.object, $0.text) < ($1.object, $1.text) } }
@@ -58,14 +71,16 @@ package struct Conduct: Sendable {
     }
 
     /// A deletion that came too late without faults may be in time under one. Objects with random names count together.
-    private func deletions(_ calm: [[DeletionLog.Name: Int]]) -> [Breach] {
-        let byResource = Dictionary(grouping: log.deletions.counts.filter { $0.value > 0 }, by: \.key.resource)
+    private func excess(
+        _ found: [DeletionLog.Name: Int], over calm: [[DeletionLog.Name: Int]], _ part: Exemptions.Part,
+        text: (Int) -> String
+    ) -> [Breach] {
+        let byResource = Dictionary(grouping: found.filter { $0.value > 0 }, by: \.key.resource)
         return byResource.flatMap { (resource, counts) -> [Breach] in
             let usual = calm.map { $0.filter { $0.key.resource == resource }.mapValues { max(1, $0) } }
             func compare(_ object: String, _ count: Int, _ usual: [Int]) -> Breach? {
                 guard let most = usual.max(), count > most else { return nil }
-                let times = count == 1 ? "once" : "\(count) times"
-                return breach(.deletions, resource, object, "it was deleted \(times), and without faults \(most)")
+                return breach(part, resource, object, "\(text(count)), and without faults \(most)")
             }
             let always = usual.reduce(Set(usual[0].keys)) { $0.intersection($1.keys) }
             let hasRandomNames = usual.allSatisfy { $0.count > always.count }
@@ -93,9 +108,19 @@ package struct Conduct: Sendable {
         let kept: [Set<ElectionLock>] = calm.map { round in
             Set(round.log.replicas.locks.filter { $1.isRenewal && round.now < $1.renewed + $1.milliseconds }.keys)
         }
-        let held = log.replicas.locks.filter { $1.renewed >= since && now < $1.renewed + $1.milliseconds }
-        return kept.reduce(kept[0]) { $0.intersection($1) }.subtracting(held.keys).compactMap {
-            breach(.leases, $0.resource.groupResource, "\($0)", "no replica renews it")
-        }
+        return vacancies(kept.reduce(kept[0]) { $0.intersection($1) }.subtracting(heldLocks(since: since)))
+    }
+
+    /// Without a round to compare with, an operator that has held an election must hold some Lease.
+    private func vacantElections(since: Moment) -> [Breach] {
+        heldLocks(since: since).isEmpty ? vacancies(log.replicas.elections) : []
+    }
+
+    private func heldLocks(since: Moment) -> Set<ElectionLock> {
+        Set(log.replicas.locks.filter { $1.renewed >= since && now < $1.renewed + $1.milliseconds }.keys)
+    }
+
+    private func vacancies(_ locks: Set<ElectionLock>) -> [Breach] {
+        locks.compactMap { breach(.leases, $0.resource.groupResource, "\($0)", "no replica renews it") }
     }
 }

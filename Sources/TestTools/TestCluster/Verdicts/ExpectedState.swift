@@ -1,5 +1,6 @@
 // A round with a fault must end in everything on which the rounds without faults agree. So a random password
 // must exist, and be the same in all its places, but may have any value. No I/O.
+import API
 
 package struct ExpectedState: Sendable {
     private typealias Groups = [String: EndState.Group]
@@ -22,7 +23,10 @@ package struct ExpectedState: Sendable {
     package func differences(of state: EndState, changed: Set<String>) -> [Breach] {
         let resources = changed.union(usual.keys).sorted()
         let found = Dictionary(uniqueKeysWithValues: resources.map { ($0, state.groups(of: $0)) })
-        return resources.flatMap { differences(in: $0, found[$0] ?? [:]) } + shared.breaches(in: found)
+        // A wrong value usually begins in the operator's own resource, and is copied from there.
+        let own = Set(state.objects.keys.filter { SchemaTable.standard.resource($0) == nil }.map(\.groupResource))
+        let ordered = resources.filter(own.contains) + resources.filter { !own.contains($0) }
+        return Breach.merged(ordered.flatMap { differences(in: $0, found[$0] ?? [:]) }) + shared.breaches(in: found)
     }
 
     private func differences(in resource: String, _ found: Groups) -> [Breach] {
@@ -54,7 +58,8 @@ package struct ExpectedState: Sendable {
             guard let count = usual.map(\.count).agreed, usual.agreed.map({ $0 != values }) ?? (values.count != count)
             else { return nil }
             let text = FieldReader.difference(path, values, usual[0], in: resource)
-            return Breach(object: object, text: text, remedy: "\(resource):\(path)")
+            let pair = resource == "secrets" ? nil : Breach.specific(values, usual[0])
+            return Breach(object: object, text: text, remedy: "\(resource):\(path)", values: pair)
         }
     }
 

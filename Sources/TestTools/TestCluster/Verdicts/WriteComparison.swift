@@ -13,6 +13,10 @@ package struct WriteComparison: Sendable {
     private static let fieldsShownMax: Int = 4
     private static let excerptLinesMax: Int = 50
     private var rows: [(text: String, isUsual: Bool)] = []
+    /// The writes that are extra, missing or different, in their order. A write that has only moved is none of these.
+    private(set) var differences: [FailureCause] = []
+    /// For each step, how many more writes this round has than the round without faults.
+    private var surplus: [String: Int] = [:]
 
     /// Without `calm`, it lists the round alone. Fields on which the calm rounds disagree are not compared.
     package init(_ journal: Journal, calm: [Journal], began: Moment) {
@@ -24,7 +28,9 @@ package struct WriteComparison: Sendable {
             }
         }
         let partners = Self.partners(of: journal.writes, in: usual)
-        var (index, next) = (0, 0)
+        for write in journal.writes { surplus[write.step, default: 0] += 1 }
+        for write in usual { surplus[write.step, default: 0] -= 1 }
+        var (index, next, lastWrite) = (0, 0, began)
         for line in journal.lines {
             let text =
                 line.text + (line.write.map(Self.content) ?? "") + (line.repeats > 1 ? " (\(line.repeats) times)" : "")
@@ -33,23 +39,28 @@ package struct WriteComparison: Sendable {
                 add(" ", nil, time, text, isUsual: false)
                 continue
             }
-            defer { index += 1 }
+            defer { (index, lastWrite) = (index + 1, line.at) }
             guard let partner = partners[index] else {
                 add(calm.isEmpty ? " " : "+", nil, time, text, isUsual: false)
+                if !calm.isEmpty, surplus[write.step, default: 0] > 0 {
+                    note("an extra \(write.call)\(Self.content(write))", from: line.at, to: line.at)
+                }
                 continue
             }
-            addMissing(usual[next..<partner])
+            addMissing(usual[next..<partner], from: lastWrite, to: line.at)
             next = partner + 1
             let paths = Self.paths(write, usual[partner]).filter { !random.contains([write.resource, $0]) }
             add(paths.isEmpty ? " " : "~", usual[partner].number, time, text, isUsual: paths.isEmpty)
             for path in paths.prefix(Self.fieldsShownMax) {
                 let values = (write.fields[path] ?? [], usual[partner].fields[path] ?? [])
-                add(
-                    " ", nil, "", "  " + FieldReader.difference(path, values.0, values.1, in: write.resource),
-                    isUsual: false)
+                let difference = FieldReader.difference(path, values.0, values.1, in: write.resource)
+                add(" ", nil, "", "  " + difference, isUsual: false)
+                if write.changed.contains(path) || usual[partner].changed.contains(path) {
+                    note("in \(write.call): \(difference)", from: line.at, to: line.at)
+                }
             }
         }
-        addMissing(usual[next...])
+        addMissing(usual[next...], from: lastWrite, to: .max)
     }
 
     package var lines: [String] { rows.map(\.text) }
@@ -69,8 +80,16 @@ package struct WriteComparison: Sendable {
         rows.append(("\(mark)\(padded(number.map { "\($0)" } ?? "", 4))\(padded(time, 9))  \(text)", isUsual))
     }
 
-    private mutating func addMissing(_ writes: ArraySlice<Journal.Write>) {
-        for write in writes { add("-", write.number, "", "\(write.call)\(Self.content(write))", isUsual: false) }
+    private mutating func note(_ difference: String, from: Moment, to: Moment) {
+        differences.append(FailureCause(text: "the first difference is \(difference)", at: from, until: to))
+    }
+
+    private mutating func addMissing(_ writes: ArraySlice<Journal.Write>, from: Moment, to: Moment) {
+        for write in writes {
+            let text = "\(write.call)\(Self.content(write))"
+            add("-", write.number, "", text, isUsual: false)
+            if surplus[write.step, default: 0] < 0 { note("a missing \(text)", from: from, to: to) }
+        }
     }
 
     /// The index in `usual` for each index in `writes` that has a counterpart.
@@ -96,7 +115,8 @@ package struct WriteComparison: Sendable {
             $0 == "metadata.finalizers" || !($0.hasPrefix("metadata.") || $0 == "kind" || $0 == "apiVersion")
         }
         let shown = paths.prefix(fieldsShownMax).map { path in
-            write.resource == "secrets" ? path : "\(path)=\(FieldReader.shown(write.fields[path] ?? []))"
+            write.resource == "secrets"
+                ? path : "\(path)=\(FieldReader.shown(write.fields[path] ?? write.masked[path] ?? []))"
         }
         return paths.isEmpty ? "" : ": " + (shown + (paths.count > shown.count ? ["..."] : [])).joined(separator: " ")
     }
