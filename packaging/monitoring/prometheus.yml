@@ -1,4 +1,4 @@
-# Prometheus on a machine of its own or on a master. Put ca.crt and token beside this file (docs/operate/monitoring.md) and name
+# Prometheus on a machine of its own or on a master. Put ca.crt and token beside this file (docs/operate/prometheus.md) and name
 # your masters below.
 global:
   scrape_interval: 15s
@@ -12,7 +12,7 @@ scrape_configs:
   static_configs:
   - targets: ['10.0.0.1:6443', '10.0.0.2:6443', '10.0.0.3:6443']
 
-# nodes.yml lists the workers; Prometheus reads it again when it changes. docs/operate/monitoring.md has the command that writes it.
+# nodes.yml lists the workers; Prometheus reads it again when it changes. docs/operate/prometheus.md has the command that writes it.
 - job_name: tern-node
   scheme: https
   tls_config: *tls

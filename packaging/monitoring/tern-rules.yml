@@ -1,4 +1,4 @@
-# Alerts for a Tern cluster. Each names the command that mends it; docs/operate/monitoring.md has them all in a table.
+# Alerts for a Tern cluster. Each names the command that fixes it; docs/operate/prometheus.md has them all in a table.
 # Those about an absent machine are quiet while planned work is on time and nothing else is wrong.
 groups:
 - name: tern-verdict

@@ -50,21 +50,27 @@ def machine(x: int, y: int, name: str, rows: list[tuple[Fill, str]]) -> list[str
 
 
 def architecture() -> str:
-    parts = [box(280, 12, 200, 30, Fill.WHITE, "kubectl, Helm, operators"), text(480, 54, "to any master, port 6443")]
+    parts = [
+        box(280, 12, 200, 30, Fill.WHITE, "kubectl, Helm, operators"),
+        line("M380 42V62", 1),
+        box(230, 62, 300, 30, Fill.WHITE, "virtual IP or load balancer (optional)"),
+        text(480, 104, "to any master, port 6443"),
+    ]
     for x, leads in ((15, False), (280, True), (545, False)):
         loops = (Fill.AMBER, "controllers, scheduler") if leads else (Fill.GREY, "(ready to take over)")
         rows = [(Fill.BLUE, "API server"), loops, (Fill.BLUE, "store")]
-        parts += machine(x, 88, "master, leader" if leads else "master, follower", rows)
-        parts += [line(f"M380 42V66H{x + 100}V88", 1), line(f"M380 240H{x + 100}V216", 1)]
+        parts += machine(x, 138, "master, leader" if leads else "master, follower", rows)
+        parts += [line(f"M380 92V116H{x + 100}V138", 1), line(f"M380 290H{x + 100}V266", 1)]
     for x in (205, 470):
-        parts += [line(f"M{x} 193h85", 2), text(x + 42, 172, "Raft\n2380")]
+        parts += [line(f"M{x} 243h85", 2), text(x + 42, 222, "Raft\n2380")]
     for x in (115, 445):
-        rows = [(Fill.GREEN, name) for name in ("kubelet", "Services, DNS", "pod network")]
-        parts += machine(x, 288, "worker", [*rows, (Fill.WHITE, "containerd, pods")])
-        parts.append(line(f"M{x + 100} 240V288", 1))
-    parts.append(text(380, 263, "up, 6443: watches, status, heartbeats\ndown, 10250: logs, exec"))
-    parts += [line("M305 393H455", 2), text(380, 372, "VXLAN\n8472")]
-    return drawing("Three masters and two workers", 460, parts)
+        rows = [(Fill.GREEN, name) for name in ("kubelet", "node proxy: Services, DNS", "pod network")]
+        parts += machine(x, 354, "worker", [*rows, (Fill.WHITE, "containerd, pods")])
+        parts.append(line(f"M{x + 100} 290V354", 1))
+    ports = "up, 6443: watches, status, heartbeats\ndown, 10250: logs, exec\ndown, 6454: webhooks"
+    parts.append(text(380, 321, ports))
+    parts += [line("M305 459H455", 2), text(380, 438, "VXLAN\n8472")]
+    return drawing("Three masters and two workers", 526, parts)
 
 
 def fencing() -> str:
@@ -94,33 +100,35 @@ def fencing() -> str:
 
 
 def modules() -> str:
-    """Each row uses only the rows below it."""
+    """No row uses a row above it. Package.swift has the imports."""
     rows: list[list[tuple[int, Fill, str]]] = [
         [(730, Fill.AMBER, "tern: the executable, which calls Commands: flags and output")],
-        [(400, Fill.AMBER, "Services: tern master, worker and kv"), (320, Fill.WHITE, "")],
+        [(730, Fill.AMBER, "Daemons: tern master, worker and kv")],
         [
             (195, Fill.BLUE, "Master\nassembles"),
-            (195, Fill.GREEN, "Worker\nassembles"),
-            (320, Fill.AMBER, "Admin, DevCluster, Machine, Program:\nthe operator's logic; the drills of chaos"),
+            (195, Fill.GREEN, "Worker, NodeProxy\nassemble"),
+            (320, Fill.AMBER, "Admin, DevCluster, Machine, Program:\nthe operator's logic"),
         ],
+        [(730, Fill.AMBER, "TestCluster, LocalHosts, Drill, Envtest, ChaosCore: the test tools that ship in tern")],
         [
-            (360, Fill.BLUE, "Membership, Serving, Monitoring, LeaderWork,\nEncryption, Identity, Operations"),
+            (360, Fill.BLUE, "Membership, Serving, Monitoring, LeaderWork,\n"
+                "Encryption, MasterSetup, Identity, Adoption, WhatIf"),
             (360, Fill.GREEN, "NetworkAgents, Supervision, NodeTrials,\nNodeSetup"),
         ],
         [
-            (360, Fill.BLUE, "APIServer, Admission, Access, Kinds,\nObjects, Controllers, Scheduler"),
-            (360, Fill.GREEN, "Kubelet, PodStorage, NodeHost, Pods, CRI,\nProxy, Network, DNSServer"),
+            (360, Fill.BLUE, "Operations, APIServer, Admission, Access, Kinds,\nObjects, Controllers, Scheduler"),
+            (360, Fill.GREEN, "Kubelet, PodStorage, NodeHost, Pods, CRI,\nServiceRules, KernelNetwork, DNSServer"),
         ],
         [
-            (360, Fill.BLUE, "KVEtcd, KVReplica, KVDisk, KVCore, Raft"),
-            (360, Fill.GREY, "Health, Fencing, ProcessLog, Polling"),
+            (360, Fill.BLUE, "KVGateway, KVEtcd, KVReplica,\nKVDisk, KVCore, Raft"),
+            (360, Fill.GREY, "Health, Turns, Fencing, LocalVolumes,\nProcessLog, Polling"),
         ],
-        [(730, Fill.GREY, "API, APIClient, CEL; the modules of Net; System")],
+        [(730, Fill.GREY, "API, APIClient, CEL, PodStreams; the modules of Net; System")],
     ]
     parts = []
     for row, cells in enumerate(rows):
         x = 15
         for width, fill, words in cells:
-            parts += [box(x, 12 + 52 * row, width, 44, fill, words)] if words else [line(f"M{x + 160} 56v60", 1)]
+            parts.append(box(x, 12 + 52 * row, width, 44, fill, words))
             x += width + 10
-    return drawing("Tern's modules: each row uses only those below it", 380, parts)
+    return drawing("Tern's modules: no row uses a row above it", 16 + 52 * len(rows), parts)

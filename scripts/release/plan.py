@@ -85,7 +85,7 @@ def target_runs(makefile: str, system: dict[str, str], seed: int) -> list[Run]:
 
 
 def conformance_run(suite: Suite | None) -> Run:
-    """The command is that of docs/reference/tested.md."""
+    """The command is that of the README in this folder."""
     if suite is None:
         return Run(CONFORMANCE, CONFORMANCE, "", obstacle="E2E=FILE names no e2e.test")
     lines = [". .tern/env"]

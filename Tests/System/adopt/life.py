@@ -1,4 +1,4 @@
-"""The table "Life with kubeadm's nodes" of docs/start/moving.md. The steps begin with kubeadm's control plane."""
+"""The section "Life with kubeadm's nodes" of docs/start/moving.md. The steps begin with kubeadm's control plane."""
 
 import json
 import os

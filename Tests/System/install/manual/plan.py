@@ -36,13 +36,13 @@ def found() -> list[Step]:
 
 
 def monitoring() -> list[Step]:
-    page, history = Page("monitoring.md"), Page("history.md")
+    page, prometheus = Page("monitoring.md"), Page("prometheus.md")
     own_group, master = {"GROUP": "readers"}, {"MASTER": "10.99.0.1"}
     reader = "kubectl --as somebody --as-group readers"
     return [
-        page("cp /usr/share/tern/monitoring/prometheus.yml", 2),
+        prometheus("cp /usr/share/tern/monitoring/prometheus.yml", 2),
         Holds("kubectl -n kube-system get secret prometheus-token -o yaml | grep ' token: '"),
-        page("kubectl -n kube-system get secret prometheus-token -o go-template='{{.data.token", 3),
+        prometheus("kubectl -n kube-system get secret prometheus-token -o go-template='{{.data.token", 3),
         Holds("grep 10.99.0.4:10250 nodes.yml"),
         Holds("curl -fsS --cacert ca.crt -H \"Authorization: Bearer $(cat token)\" https://10.99.0.4:10250/metrics"),
         page("curl --cacert ca.crt https", own=master, says="at risk"),
@@ -59,12 +59,12 @@ def monitoring() -> list[Step]:
         Own("systemctl start tern-worker", on="w2"),
         READY,
         page("tern notify disable", answers=True),
-        history("tern history", 3, says="node-down"),
-        history("tern history --follow", serves=True),
+        page("tern history", 3, says="node-down"),
+        page("tern history --follow", serves=True),
         Holds("journalctl -u typed | grep node-down"),
         Own(END_TYPED),
-        history("kubectl get events", says="FindingBegan"),
-        history("kubectl create clusterrole tern-history", 2, own=own_group),
+        page("kubectl get events", says="FindingBegan"),
+        page("kubectl create clusterrole tern-history", 2, own=own_group),
         Holds(f"{reader} get --raw /tern/history"),
         page("kubectl create clusterrole tern-dashboard", 3, own=own_group),
         Holds(f"{reader} get --raw /dashboard/ && {reader} get pods"),
@@ -73,13 +73,14 @@ def monitoring() -> list[Step]:
         Own(END_TYPED),
         Own("kubectl run web --image=example.com/hello:1 && kubectl wait pod/web --for=condition=Ready --timeout=2m"),
         page("tern trace pod web", says="Running, ready after"),
-        page("tern config set masters -- --store-metrics-port", 2),
+        prometheus("tern config set masters -- --store-metrics-port", 2),
         Holds("curl -fsS http://10.99.0.2:2381/metrics && curl -fsS http://10.99.0.4:10249/metrics"),
     ]
 
 
 def settings() -> list[Step]:
     page, access, workers = Page("settings.md"), Page("access.md"), Page("workers.md")
+    runtimes = Page("runtimes.md")
     policy = access.text.split("apiVersion: audit.k8s.io/v1")[1].split("```")[0]
     pods = "kubectl get node {} -o jsonpath='{{.status.capacity.pods}}' | grep -x {}"
     return [
@@ -105,13 +106,16 @@ def settings() -> list[Step]:
         Own("tern image load /shared/unused.tar", on="w2"),
         workers("ctr=", 3, on="w2", own={"DIGEST": "$($ctr images ls | awk '/unused/ { print $3 }')"}, says="unused"),
         Holds("tern image list >images; grep hello images && ! grep unused images", on="w2"),
+        Own("kubectl create namespace guarded"),
+        access("kubectl label namespace shop", own={"shop": "guarded"}),
+        Holds("kubectl -n guarded run root --image=example.com/hello:1 --privileged 2>&1 | grep PodSecurity"),
         Own("kubectl create namespace team"),
         access("(umask 077; tern kubeconfig --user", own={"shop": "team"}),
         Holds("export KUBECONFIG=developer.conf; kubectl -n team get pods && ! kubectl get pods"),
         access("kubectl -n shop delete rolebinding", own={"shop": "team"}),
         Holds("! kubectl --kubeconfig developer.conf -n team get pods"),
-        workers.not_run("tern join 10", "`make test-install WHAT=all` joins workers with other runtimes"),
-        workers.not_run("cri-dockerd", "Debian has no package of it"),
+        runtimes.not_run("tern join 10", "`make test-install WHAT=all` joins workers with other runtimes"),
+        runtimes.not_run("cri-dockerd", "Debian has no package of it"),
     ]
 
 
@@ -142,7 +146,7 @@ def network() -> list[Step]:
 
 
 def failover() -> list[Step]:
-    page, maintenance = Page("failover.md"), Page("maintenance.md")
+    page, drills, maintenance = Page("failover.md"), Page("drills.md"), Page("maintenance.md")
     own_url = {"http://192.0.2.10/health": "http://10.99.0.1:$(cat port)/"}
     return [
         page("tern init --api-address 10"),
@@ -153,13 +157,13 @@ def failover() -> list[Step]:
         Own("kubectl scale deployment web --replicas 4 && kubectl rollout status deployment/web --timeout=2m"),
         Own("printf '#!/bin/sh\\nkubectl get --raw /version\\n' >place-an-order.sh; chmod +x place-an-order.sh"),
         READY,
-        page("tern drill", status=1, says="Type 'yes'"),
-        page.not_run("tern drill --yes --worker w2 --report", "the next command has the same steps"),
-        page("tern drill --yes --worker w2 --url", own=own_url),
+        drills("tern drill", status=1, says="Type 'yes'"),
+        drills.not_run("tern drill --yes --worker w2 --report", "the next command has the same steps"),
+        drills("tern drill --yes --worker w2 --url", own=own_url),
         Holds("grep '<testcase' drill.xml"),
         READY,
-        page.not_run("tern drill --faults isolate", "the system test `tutorial` has such a drill on ingress.md"),
-        page.not_run("tern drill --faults kill", "it is for a development cluster"),
+        drills.not_run("tern drill --faults isolate", "the system test `tutorial` has such a drill on ingress.md"),
+        drills.not_run("tern drill --faults kill", "it is for a development cluster"),
         maintenance("tern turn take", 2, says="a new disk"),
         maintenance("tern turn release m2"),
         Holds("tern turn | grep 'is free'"),
@@ -277,7 +281,7 @@ def backup() -> list[Step]:
             "systemctl daemon-reload; systemctl restart tern-master", on=MASTERS),
         READY,
         page("tern offsite enable far"),
-        Page("maintenance.md")("tern backup list"),
+        page("tern backup list"),
         Own(f"sleep 1; date -u +%FT%TZ >then; sleep 1; {shop} delete deployment/web service/web configmap/prices"),
         page("tern undelete deployment/web", 2, own={"2026-01-31T13:00:00Z": "$(cat then)"} | file),
         Holds(f"{shop} get deployment/web service/web configmap/prices"),
