@@ -122,6 +122,22 @@ import Testing
         #expect(try text("README.md").contains("](docs/README.md)"))
     }
 
+    /// Counts as `wc -w` does. Rare cases belong in the README of the folder that has the code.
+    @Test func `the manual has at most 55,000 words, and the README 600`() throws {
+        func words(_ path: String) throws -> Int { try text(path).split(whereSeparator: \.isWhitespace).count }
+        #expect(try pages().map(words).reduce(0, +) <= 55_000)
+        #expect(try words("README.md") <= 600)
+    }
+
+    @Test func `the page of metrics has exactly those that the program names`() throws {
+        let name = /["`](tern_[a-z]+_[a-z_]+)["`]/
+        let sources = try swiftFiles(["Sources"]).flatMap { $0.text.split(separator: "\n") }
+        let served = Set(sources.filter { $0.contains("\"tern_") }.flatMap { $0.matches(of: name).map(\.output.1) })
+        let listed = Set(try text("docs/reference/metrics.md").matches(of: name).map(\.output.1))
+        #expect(served.count > 20)
+        #expect(served.symmetricDifference(listed).sorted() == [])
+    }
+
     /// `CallListTests` compares that list with the code.
     @Test func `each error on the page about the store is in the list of calls`() throws {
         let list = try text("Tests/Data/Golden/store-calls.md")

@@ -26,8 +26,8 @@ import Testing
         }
     }
 
-    @Test func `every alert stands on the page about monitoring`() throws {
-        let page = try text("docs/operate/monitoring.md")
+    @Test func `every alert stands on the page about Prometheus`() throws {
+        let page = try text("docs/operate/prometheus.md")
         let alerts = try text("packaging/monitoring/tern-rules.yml").matches(of: /- alert: (\w+)/).map(\.output.1)
         #expect(alerts.count > 15)
         for alert in alerts { #expect(page.contains("`\(alert)`"), "\(alert) is not documented") }

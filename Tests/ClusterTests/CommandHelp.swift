@@ -1,5 +1,4 @@
-// The commands of the built program with their flags and help texts, and the page docs/reference/flags.md that lists
-// them.
+// The commands of the built program with their flags and help texts.
 import API
 import TestSupport
 
@@ -38,27 +37,21 @@ struct CommandHelp {
         (argument["names"]?.elements ?? []).map { ($0["kind"] == "long" ? "--" : "-") + ($0["name"]?.string ?? "") }
     }
 
-    // MARK: - The page
+    // MARK: - Arguments
 
-    var page: String {
-        let commands = displayed.filter(\.subcommands.isEmpty)
-        let head = """
-            # Commands and flags
+    var abstract: String { Self.escaped(tree["abstract"]?.string ?? "") }
 
-            This page is generated from the help texts by `make flags`. `tern COMMAND --help` says more.
-            """
-        return ([head] + commands.map(\.section)).joined(separator: "\n\n") + "\n"
+    /// The displayed arguments, in the order of the help text.
+    var entries: [Entry] { arguments.filter { $0["shouldDisplay"] != .bool(false) }.compactMap(entry) }
+
+    struct Entry: Hashable {
+        let names: [String]
+        /// Markdown, with the default.
+        let text: String
     }
 
-    private var section: String {
-        let head = "## \(name)\n\n\(Self.escaped(tree["abstract"]?.string ?? ""))"
-        let rows = arguments.filter { $0["shouldDisplay"] != .bool(false) }.compactMap(row)
-        guard !rows.isEmpty else { return head }
-        return ([head, "", "| argument | meaning | default |", "|---|---|---|"] + rows).joined(separator: "\n")
-    }
-
-    /// nil for the flags that every command has, and for `--no-x`, which stands in the row of `--x`.
-    private func row(_ argument: JSON) -> String? {
+    /// nil for the flags that every command has, and for `--no-x`, which stands in the entry of `--x`.
+    private func entry(_ argument: JSON) -> Entry? {
         var names = Self.spellings(argument)
         guard !names.contains("--help"), !names.contains("--version") else { return nil }
         if let name = names.first {
@@ -68,17 +61,17 @@ struct CommandHelp {
             names = [argument["valueName"]?.string?.uppercased() ?? ""]
         }
         var text = argument["abstract"]?.string ?? ""
-        var fallback = argument["isOptional"] == .bool(false) ? "required" : ""
-        if let value = argument["defaultValue"]?.string, !value.isEmpty { fallback = "`\(value)`" }
+        var fallback = argument["isOptional"] == .bool(false) ? " Required." : ""
+        if let value = argument["defaultValue"]?.string, !value.isEmpty { fallback = " Default: `\(value)`." }
         if let match = text.firstMatch(of: #/ \[default: (.*)\]$/#) {
-            fallback = Self.escaped(String(match.1))
+            fallback = " Default: \(Self.escaped(String(match.1)))."
             text.removeSubrange(match.range)
         }
-        return "| \(names.map { "`\($0)`" }.joined(separator: ", ")) | \(Self.escaped(text)) | \(fallback) |"
+        return Entry(names: names, text: Self.escaped(text) + fallback)
     }
 
     private static func escaped(_ text: String) -> String {
-        text.map { "|<*".contains($0) ? "\\\($0)" : String($0) }.joined()
+        text.map { "<*".contains($0) ? "\\\($0)" : String($0) }.joined()
     }
 
     // MARK: - Command lines in documents

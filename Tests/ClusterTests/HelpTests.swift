@@ -9,16 +9,18 @@ struct HelpTests {
 
     private func tern(_ words: String) -> String { Shell.run("\(TernProgram.command) \(words)") }
 
-    @Test func `the page of flags matches the help texts`() throws {
-        let path = "\(Self.checkout)/docs/reference/flags.md"
-        let page = try CommandHelp().page
+    @Test(arguments: ReferencePage.allCases)
+    func `the page of flags and that of findings match the program`(_ reference: ReferencePage) throws {
+        let name = "\(reference.rawValue).md"
+        let path = "\(Self.checkout)/docs/reference/\(name)"
+        let page = try reference.text()
         if ProcessInfo.processInfo.environment["UPDATE"] == "1" {
             try page.write(toFile: path, atomically: true, encoding: .utf8)
         }
         guard try String(contentsOfFile: path, encoding: .utf8) != page else { return }
-        let current = "\(Shell.temporaryDirectory())/flags.md"
+        let current = "\(Shell.temporaryDirectory())/\(name)"
         try page.write(toFile: current, atomically: true, encoding: .utf8)
-        Issue.record("docs/reference/flags.md is out of date: run 'make flags', or replace it with \(current)")
+        Issue.record("docs/reference/\(name) is out of date: run 'make flags', or replace it with \(current)")
     }
 
     @Test func `every flag on a command line in the documents exists for its command`() throws {

@@ -1,5 +1,5 @@
 // The stable names of findings. Monitors, alerts and accepted findings refer to them, so a name never changes its
-// meaning. docs/operate/monitoring.md lists each one.
+// meaning. docs/reference/findings.md lists each one.
 
 package enum FindingName: String, CaseIterable, Sendable {
     case verdictMissing = "verdict-missing"

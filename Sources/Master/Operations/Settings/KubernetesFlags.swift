@@ -17,7 +17,7 @@ package enum KubernetesFlags {
     }
 
     /// A name that ends with `*` stands for all that begin like it.
-    private static let groups: [(advice: String, names: [String])] = [
+    package static let groups: [(advice: String, names: [String])] = [
         (
             "Leave it out: the store is built in, and --initial-cluster names its members.",
             ["etcd-*", "storage-*", "watch-cache*", "lease-reuse-duration-seconds", "peer-*"]
@@ -67,7 +67,7 @@ package enum KubernetesFlags {
             ]
         ),
         (
-            "Leave it out: privileged pods are allowed. Pod Security forbids them: see docs/reference/extensions.md.",
+            "Leave it out: privileged pods are allowed. Pod Security forbids them: see docs/operate/access.md.",
             ["allow-privileged"]
         ),
         (
