@@ -54,8 +54,8 @@ on "$shell" shellcheck --external-sources || status=1
 python=$(of_language py 'python3?')
 [ -z "$python" ] || get_python_linters
 on "$python" "$tools/lint/bin/ruff" check --quiet --config scripts/ruff.toml || status=1
-# The runner and the example stand alone, and import their modules by bare names.
+# The runner and the examples stand alone, and import their modules by bare names.
 typed=$(echo "$python" | awk '!/^Tests\// || /^Tests\/(Support\/(Harness|standing)|System\/verdict)\//')
-on "$typed" env MYPYPATH=scripts/runner:examples/operator "$tools/lint/bin/mypy" --strict --no-error-summary \
+on "$typed" env MYPYPATH=scripts/runner:examples/operator:examples/mutants "$tools/lint/bin/mypy" --strict --no-error-summary \
   --explicit-package-bases --cache-dir .build/mypy || status=1
 exit $status

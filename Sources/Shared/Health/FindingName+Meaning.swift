@@ -13,7 +13,7 @@ extension FindingName {
         case .masterAPIBlocked: "A master runs, but another master cannot reach its port 6443."
         case .masterAPISlow: "A master's API takes more than 2.5 s to answer."
         case .masterNotReady: "A master reaches no leader, is far behind, or has a disk that hangs."
-        case .masterOutdated: "A master runs a build that is too old to report its health."
+        case .masterClockDiffers: "A master's clock differs from the other masters' by more than a minute."
         case .masterLearner: "A master is still catching up, and does not vote."
         case .masterSafeMode: "A master runs with `--safe-mode`."
         case .masterFilesLost: "The files of a master's store were deleted, replaced or unmounted. Do not restart it."
@@ -65,6 +65,8 @@ extension FindingName {
         case .nodeStartsNoPods: "No pod can start on a node."
         case .nodeReserveLow: "A node is running out of certificate lifetime, conntrack entries, files or processes."
         case .podTrafficUnencrypted: "Encryption of pod traffic is on, but some nodes exchange clear text or nothing."
+        case .workloadDown: "A workload that has worked has no ready replica, although its owner has changed nothing."
+        case .workloadDegraded: "A workload that has worked lacks replicas, or a CronJob has failed three runs."
         case .volumeLost: "The data of a claim is missing, or its node has left the cluster."
         case .volumeOverSize: "A local claim holds more than its size. That is `ok` while it threatens no disk."
         }
