@@ -53,8 +53,8 @@ struct WrapperTests {
 
     @Test func `an operator that makes a new password at each start fails its restart`() throws {
         let script = """
-            kubectl create configmap a --from-literal password=$$ ||
-              kubectl patch configmap a --patch "data: {password: '$$'}"
+            kubectl patch configmap a --patch "data: {password: '$$'}" ||
+              kubectl create configmap a --from-literal password=$$
             exec kubectl get configmaps -w
             """
         let wait = "until kubectl get configmap a; do sleep 0.2; done"

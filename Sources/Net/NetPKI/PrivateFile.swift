@@ -9,18 +9,8 @@ package enum PrivateFile {
     package static let fileBytesMax = 1 << 20
 
     package static func read(_ path: String) throws(PKIError) -> String {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw .file(path: path, errno: errno) }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 16 << 10)
-        while true {
-            let count = Glibc.read(file, &chunk, chunk.count)
-            if count < 0 && errno == EINTR { continue }
-            guard count >= 0 else { throw .file(path: path, errno: errno) }
-            if count == 0 { return String(savedText: bytes) }
-            bytes += chunk.prefix(count)
-            guard bytes.count <= fileBytesMax else { throw .file(path: path, errno: EFBIG) }
+        do throws(FileError) { return try SavedText.read(path, limit: fileBytesMax) } catch {
+            throw .file(path: path, errno: error.code)
         }
     }
 

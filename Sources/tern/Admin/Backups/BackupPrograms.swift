@@ -1,6 +1,6 @@
 // Runs the programs that get a backup's secrets: age, which encrypts local and offsite backups, and rclone.
 import Glibc
-import NodeSetup
+import NetPKI
 import Operations
 import Program
 import System

@@ -4,7 +4,6 @@ import API
 import APIClient
 import NetHTTP
 import NetPKI
-import NodeSetup
 import Operations
 import Program
 import System

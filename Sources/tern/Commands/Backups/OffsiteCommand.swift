@@ -2,7 +2,7 @@
 import API
 import Admin
 import ArgumentParser
-import NodeSetup
+import NetPKI
 import Operations
 import System
 

@@ -7,7 +7,7 @@ import Logging
 import Machine
 import Master
 import MasterSetup
-import NodeSetup
+import NetPKI
 import System
 
 struct AccessArguments: ParsableArguments {

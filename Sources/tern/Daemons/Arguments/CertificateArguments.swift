@@ -6,7 +6,6 @@ import Machine
 import Master
 import MasterSetup
 import NetPKI
-import NodeSetup
 import System
 
 struct CertificateArguments: ParsableArguments {

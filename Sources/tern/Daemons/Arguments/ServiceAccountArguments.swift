@@ -4,7 +4,6 @@ import ArgumentParser
 import FoundationEssentials
 import MasterSetup
 import NetPKI
-import NodeSetup
 import Program
 import System
 

@@ -1,7 +1,7 @@
 // Reads configuration files in YAML or JSON, encoded as UTF-8 or UTF-16, and follows their changes.
 import API
 import Logging
-import NodeSetup
+import NetPKI
 import System
 
 package enum ConfigurationFile {
