@@ -66,18 +66,16 @@ struct Gateway {
     func stop() { process.stop(graceSeconds: 2) }
 
     /// The gateway's port; nil if it is not running.
-    var runningPort: Int? {
-        guard process.pid != nil,
-            let text = Result(catching: { try Files.text(layout.portFile) }).success
-        else { return nil }
-        return Int(text.split(separator: "\n").first ?? "")
+    var runningPort: Int? { process.pid == nil ? nil : previousPort }
+
+    private var previousPort: Int? {
+        Result(catching: { try Files.text(layout.portFile) }).success.flatMap {
+            Int($0.split(separator: "\n").first ?? "")
+        }
     }
 
     /// The port used before when it is free, else the first free one from 16443.
     private func freePort() throws -> Int {
-        let previousPort = Result(catching: { try Files.text(layout.portFile) }).success.flatMap {
-            Int($0.split(separator: "\n").first ?? "")
-        }
         if let previousPort, isFree(previousPort) { return previousPort }
         for port in Self.firstPort..<Self.firstPort + Self.portCount where isFree(port) { return port }
         throw CommandFailure("no free port from \(Self.firstPort) on 127.0.0.1")
@@ -121,10 +119,7 @@ package struct GatewayServer {
     package func run() async throws {
         let machineGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let targets = try EgressTargets(exceptions: egressExceptions)
-        let namespace = layout.namespacePath(layout.switchNamespace)
-        guard let switchGroup = layout.isOnLoopback ? machineGroup : NamespaceGroup.make(namespace) else {
-            throw CommandFailure("\(namespace) cannot be entered")
-        }
+        let switchGroup = try layout.switchGroup(or: machineGroup)
         let backends = layout.masters.map { Backend(host: $0.address, port: layout.apiPort) }
         // The client for the health probes also runs on the threads inside the switch's network namespace.
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"))

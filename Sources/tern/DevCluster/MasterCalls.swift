@@ -19,10 +19,7 @@ struct MasterCalls: Sendable {
     private let group: MultiThreadedEventLoopGroup
 
     init(_ layout: Layout) throws {
-        let namespace = layout.namespacePath(layout.switchNamespace)
-        guard let group = layout.isOnLoopback ? MultiThreadedEventLoopGroup.singleton : NamespaceGroup.make(namespace)
-        else { throw CommandFailure("\(namespace) cannot be entered") }
-        (self.layout, self.group) = (layout, group)
+        (self.layout, group) = (layout, try layout.switchGroup())
         tls = try ClusterIdentity(directory: layout.pki).administratorTLS()
     }
 

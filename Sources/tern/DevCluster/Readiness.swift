@@ -47,9 +47,7 @@ struct Readiness {
     /// others are not ready in time. The cluster works without them, so that is no error.
     func waitForEachMember(seconds: Int) async throws -> [String] {
         let members: [Host] = try await members(seconds: seconds)
-        let namespace = layout.namespacePath(layout.switchNamespace)
-        guard let group = layout.isOnLoopback ? MultiThreadedEventLoopGroup.singleton : NamespaceGroup.make(namespace)
-        else { throw CommandFailure("\(namespace) cannot be entered") }
+        let group = try layout.switchGroup()
         var troubles: [String] = []
         for host in members {
             let client = try client(
