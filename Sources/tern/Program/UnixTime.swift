@@ -1,4 +1,5 @@
 // Times as users write and read them. No I/O.
+import API
 import Glibc
 
 /// Parses times that users write.
@@ -22,11 +23,6 @@ package enum UnixTime {
     }
 
     package static func text(_ milliseconds: Int64) -> String {
-        var seconds = time_t(milliseconds / 1000)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        var buffer = [CChar](repeating: 0, count: 32)
-        let count = strftime(&buffer, buffer.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
-        return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        Timestamp.text(seconds: milliseconds / 1000, microseconds: nil)
     }
 }

@@ -71,10 +71,7 @@ final class PlaneClient {
 
     /// Nil if the object does not exist.
     func find(_ resource: GroupVersionResource, _ name: String) async throws -> JSON? {
-        do throws(StatusError) { return try await api.get(resource, namespace: "kube-system", name: name) } catch {
-            guard error.isNotFound else { throw error }
-            return nil
-        }
+        try await api.find(resource, namespace: "kube-system", name: name)
     }
 
     /// The control plane that answers on the API's port. Throws if none does.

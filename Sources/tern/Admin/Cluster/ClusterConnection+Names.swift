@@ -5,13 +5,8 @@ import Operations
 
 extension ClusterConnection {
     func controlPlaneNames() async throws(StatusError) -> ControlPlaneNames {
-        do throws(StatusError) {
-            return ControlPlaneNames(
-                try await client.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object))
-        } catch {
-            guard error.isNotFound else { throw error }
-            return ControlPlaneNames()
-        }
+        let stored: JSON? = try await client.find(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object)
+        return stored.map { ControlPlaneNames($0) } ?? ControlPlaneNames()
     }
 
     /// Stores the names in the ConfigMap. Every master then renews its serving certificate within seconds.

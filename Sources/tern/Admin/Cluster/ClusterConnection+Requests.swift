@@ -49,11 +49,7 @@ extension ClusterConnection {
 
     /// The address of the ready node of this name; nil if there is none, or if it is the machine with `address`.
     private func otherAddress(of node: String, than address: String) async throws -> String? {
-        let nodeObject: JSON
-        do throws(StatusError) { nodeObject = try await client.get(.nodes, namespace: nil, name: node) } catch {
-            if error.isNotFound { return nil }
-            throw error
-        }
+        guard let nodeObject = try await client.find(.nodes, name: node) else { return nil }
         func statusList(_ list: String) -> [JSON] { nodeObject["status", list]?.elements ?? [] }
         let isReady = statusList("conditions").contains { $0["type"] == "Ready" && $0["status"] == "True" }
         let addresses = statusList("addresses").compactMap { $0["address"]?.string }
@@ -89,4 +85,16 @@ extension ClusterConnection {
         }
     }
 
+}
+
+extension RESTClient {
+    /// Nil if the object does not exist.
+    func find(
+        _ resource: GroupVersionResource, namespace: String? = nil, name: String
+    ) async throws(StatusError) -> JSON? {
+        do throws(StatusError) { return try await get(resource, namespace: namespace, name: name) } catch {
+            if error.isNotFound { return .none }
+            throw error
+        }
+    }
 }

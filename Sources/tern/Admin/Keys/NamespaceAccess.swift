@@ -70,9 +70,7 @@ package struct NamespaceAccess {
     }
 
     private func ensureNamespace(_ client: RESTClient) async throws -> JSON {
-        do throws(StatusError) { return try await client.get(.namespaces, namespace: nil, name: namespace) } catch {
-            guard error.isNotFound else { throw error }
-        }
+        if let found = try await client.find(.namespaces, name: namespace) { return found }
         let object: JSON = ["apiVersion": "v1", "kind": "Namespace", "metadata": ["name": .string(namespace)]]
         defer { printError("The namespace \(namespace) is new.") }
         return try await client.create(.namespaces, namespace: nil, object)

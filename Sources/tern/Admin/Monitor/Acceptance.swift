@@ -52,7 +52,7 @@ package enum Acceptance {
     private func change(_ client: RESTClient, subjects: [String]) async throws -> AcceptedFindings {
         let (namespace, name): (String, String) = (AcceptedFindings.namespace, AcceptedFindings.name)
         for _ in 1...Self.attemptsMax {
-            let stored: JSON? = try await stored(client)
+            let stored: JSON? = try await client.find(.configMaps, namespace: namespace, name: name)
             let old = AcceptedFindings(configMap: stored ?? [:]),
                 new: AcceptedFindings = try changed(old, subjects: subjects)
             if case .list = self { return new }
@@ -68,15 +68,6 @@ package enum Acceptance {
             } catch { if !error.isConflict && !error.isAlreadyExists { throw error } }
         }
         throw CommandFailure("something else keeps changing the ConfigMap \(namespace)/\(name)")
-    }
-
-    private func stored(_ client: RESTClient) async throws -> JSON? {
-        do throws(StatusError) {
-            return try await client.get(.configMaps, namespace: AcceptedFindings.namespace, name: AcceptedFindings.name)
-        } catch {
-            if error.isNotFound { return .none }
-            throw error
-        }
     }
 
     func changed(

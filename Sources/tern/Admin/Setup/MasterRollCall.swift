@@ -109,9 +109,7 @@ struct MasterRollCall: Sendable {
             for (entry, master) in asked {
                 group.addTask { (entry, await ask(master, http)) }
             }
-            var answers: [String: FoundingAnswer] = [:]
-            for await (entry, answer) in group { answers[entry] = answer }
-            return answers
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
         await http.shutdown()
         return answers

@@ -82,13 +82,3 @@ struct KeptVolumeClient: Sendable {
         return try response.json
     }
 }
-
-extension RESTClient {
-    /// Nil if the object does not exist.
-    func find(_ resource: GroupVersionResource, namespace: String? = nil, name: String) async throws -> JSON? {
-        do throws(StatusError) { return try await get(resource, namespace: namespace, name: name) } catch {
-            if error.isNotFound { return .none }
-            throw error
-        }
-    }
-}
