@@ -135,10 +135,7 @@ final class KMSPlugin: ValueSealer {
             if problem != nil { logger.notice("the KMS provider answers", metadata: ["name": "\(settings.name)"]) }
             state.withLock { $0.problem = nil }
         } catch {
-            let isNew = state.withLock { state in
-                defer { state.problem = error }
-                return state.problem != error
-            }
+            let isNew = state.withLock { exchange(&$0.problem, with: error) != error }
             if isNew { logger.error("kmsv2 Provider \(settings.name) is not healthy, error: \(error)") }
         }
     }

@@ -296,10 +296,7 @@ package final class ValueEncryption: Sendable {
                 } catch { return logOnce("failed to re-encrypt values: \(error.message)") }
             }
         }
-        let rewrittenCount = state.withLock { state in
-            defer { state.rewrittenCount = 0 }
-            return state.rewrittenCount
-        }
+        let rewrittenCount = state.withLock { exchange(&$0.rewrittenCount, with: 0) }
         if rewrittenCount > 0 {
             logger.notice("\(rewrittenCount) values were rewritten to match the encryption configuration")
         }

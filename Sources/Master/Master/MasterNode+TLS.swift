@@ -5,11 +5,6 @@ import MasterSetup
 import NetPKI
 
 extension MasterNode {
-    static func clientTLS(_ identity: ClusterIdentity, _ certificate: IssuedCertificate) throws -> ClientTLS {
-        try ClientTLS(
-            trustRootsPEM: identity.clusterCA.certificatePEM, identity: try TLSIdentity(certificate))
-    }
-
     static func peerTLS(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity
     ) throws -> PeerTLS {

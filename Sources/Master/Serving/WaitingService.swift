@@ -13,10 +13,7 @@ package final class WaitingService: HTTPService {
 
     /// Sets the reason for waiting, and returns whether it has changed.
     package func updateReason(_ text: String) -> Bool {
-        reason.withLock { reason in
-            defer { reason = text }
-            return reason != text
-        }
+        reason.withLock { exchange(&$0, with: text) } != text
     }
 
     package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {

@@ -62,7 +62,7 @@ package struct DaemonPlan: Sendable {
                     "This daemon set is selecting all pods. A non-empty selector is required.")
             ]
         }
-        let ownership = ControllerRefManager(set, .daemonSets, kind, selector)
+        let ownership = ControllerRefManager(owner: set, resource: .daemonSets, kind: kind, selector: selector)
         let ownershipChanges = ownership.changes(pods.filter { !$0.isFinished || $0.owner?.uid == set.uid })
         guard !set.isBeingDeleted else { return ownershipChanges }
         let ownedPods = pods.filter(ownership.ownsOrAdopts)

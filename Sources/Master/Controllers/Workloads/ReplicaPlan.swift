@@ -42,7 +42,8 @@ package struct ReplicaPlan: Sendable {
     /// ReplicaSets with the same owner. `failure` is the API server's message if creating or deleting a pod has just
     /// failed.
     package func changes(_ pods: [PodView], siblings: [PodView] = [], failure: String? = nil) -> [Change] {
-        let ownership = ControllerRefManager(object, kind.resource, kind.kind, kind.selector(of: object))
+        let ownership = ControllerRefManager(
+            owner: object, resource: kind.resource, kind: kind.kind, selector: kind.selector(of: object))
         let alive = pods.filter { !$0.isFinished }
         var changes = ownership.changes(alive)
         let owned = alive.filter(ownership.ownsOrAdopts)
@@ -136,13 +137,6 @@ struct ControllerRefManager {
     let resource: GroupVersionResource
     let kind: GroupVersionKind
     let selector: MatchSelector
-
-    init(_ owner: JSON, _ resource: GroupVersionResource, _ kind: GroupVersionKind, _ selector: MatchSelector) {
-        self.owner = owner
-        self.resource = resource
-        self.kind = kind
-        self.selector = selector
-    }
 
     /// Whether the pod belongs to the controller, either already or once it is adopted.
     func ownsOrAdopts(_ pod: PodView) -> Bool {

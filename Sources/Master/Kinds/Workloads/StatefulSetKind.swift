@@ -151,16 +151,8 @@ struct StatefulSetKind: StoredKind {
             issues.invalid(
                 "spec.template.metadata.labels", labels?.sorted, "`selector` does not match template `labels`")
         }
-        PodSpecValidation.validateTemplate(
-            effectiveTemplate(spec), replacing: old.map(effectiveTemplate), at: "spec.template", &issues)
-        if spec["template", "spec", "restartPolicy"] != "Always" {
-            issues.unsupported(
-                "spec.template.spec.restartPolicy", spec["template", "spec", "restartPolicy"], ["Always"])
-        }
-        if spec["template", "spec", "activeDeadlineSeconds"]?.int != nil {
-            issues.forbidden(
-                "spec.template.spec.activeDeadlineSeconds", "activeDeadlineSeconds in StatefulSet is not Supported")
-        }
+        func effective(_ spec: JSON) -> JSON { ["template": effectiveTemplate(spec)] }
+        WorkloadValidation.validateTemplate(effective(spec), old: old.map(effective), owner: "StatefulSet", &issues)
     }
 
     /// The template as its pods will use it: with the claims as volumes, and without `hostname` and `subdomain`, which

@@ -45,9 +45,7 @@ package struct MasterPeers: Sendable {
         let others = members.filter { $0.id != replica.configuration.id }
         return await withTaskGroup(of: (String, JSON?).self) { group in
             for member in others { group.addTask { (member.name, await query(member, target, timeout)) } }
-            var responses: [String: JSON] = [:]
-            for await (name, response) in group { responses[name] = response }
-            return responses
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
     }
 

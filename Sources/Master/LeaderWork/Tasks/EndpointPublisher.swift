@@ -134,9 +134,7 @@ package struct EndpointPublisher: Sendable {
     ) async -> [String: ServingMasters.Probe] {
         await withTaskGroup(of: (String, ServingMasters.Probe).self) { group in
             for member in members { group.addTask { (member.host, await probe(member, timeout)) } }
-            var probes: [String: ServingMasters.Probe] = [:]
-            for await (address, probe) in group { probes[address] = probe }
-            return probes
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
     }
 

@@ -3,6 +3,7 @@
 import API
 import Crypto
 import Logging
+import Polling
 
 /// Decides which of these Leases to write. No I/O.
 package enum IdentityLeases {
@@ -74,8 +75,7 @@ package final class IdentityLeaseTask: LeaderTask {
 
     /// It waits first, so that a new leader does more urgent work before.
     private func run(_ client: any ObjectClient) async {
-        while true {
-            do { try await Task.sleep(for: Self.period) } catch { return }
+        await Periodic(every: Self.period, pausesFirst: true).run {
             do throws(StatusError) { try await reconcile(client) } catch {
                 if !Task.isCancelled { logger.warning("failed to update the Leases of the API servers: \(error)") }
             }

@@ -10,6 +10,7 @@ import Logging
 import MasterSetup
 import NIOCore
 import Operations
+import Polling
 import Raft
 
 package final class Notifier: Sendable {
@@ -35,10 +36,7 @@ package final class Notifier: Sendable {
 
     package func start() {
         task.begin { [self] in
-            while true {
-                await runUntilChange()
-                do { try await Task.sleep(for: .milliseconds(500)) } catch { return }
-            }
+            await Periodic(every: .milliseconds(500)).run { await runUntilChange() }
         }
     }
 
@@ -82,7 +80,7 @@ package final class Notifier: Sendable {
     }
 
     private func send(with record: KeyValue) async {
-        var lastFailure: String = ""
+        var failure = LastingFailure()
         while true {
             do {
                 guard let sealed = try ownSettings(record) else {
@@ -95,8 +93,7 @@ package final class Notifier: Sendable {
                 ).run()
                 return await client.shutdown()
             } catch {
-                if "\(error)" != lastFailure { logger.warning("no messages about the verdict can be sent: \(error)") }
-                lastFailure = "\(error)"
+                if failure.isNew(error) { logger.warning("no messages about the verdict can be sent: \(error)") }
             }
             do { try await Task.sleep(for: Self.retryPause) } catch { return }
         }

@@ -40,10 +40,9 @@ package final class BackupTrials: Sendable {
 
     package func start() {
         task.begin { [self] in
-            while true {
+            await Periodic(every: Self.period).run {
                 tryIfDue()
                 answerIfAsked()
-                do { try await Beat.sleep(atMost: Self.period) } catch { return }
             }
         }
     }

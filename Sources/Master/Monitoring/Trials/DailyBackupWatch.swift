@@ -3,6 +3,7 @@
 import Health
 import LeaderWork
 import Logging
+import Polling
 import Synchronization
 import System
 
@@ -21,10 +22,7 @@ package final class DailyBackupWatch: Sendable {
 
     package func start() {
         task.begin { [self] in
-            while true {
-                await look()
-                do { try await Task.sleep(for: Self.period) } catch { return }
-            }
+            await Periodic(every: Self.period).run { await look() }
         }
     }
 

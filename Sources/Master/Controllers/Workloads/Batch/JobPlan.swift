@@ -192,7 +192,8 @@ private struct JobPodOwnership {
 
     init(_ job: JSON) {
         self.job = job
-        ownership = ControllerRefManager(job, .jobs, JobPlan.kind, MatchSelector(job["spec", "selector"]))
+        ownership = ControllerRefManager(
+            owner: job, resource: .jobs, kind: JobPlan.kind, selector: MatchSelector(job["spec", "selector"]))
     }
 
     func ownsOrAdopts(_ pod: PodView) -> Bool { ownership.ownsOrAdopts(pod) }

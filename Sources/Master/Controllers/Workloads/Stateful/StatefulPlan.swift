@@ -56,7 +56,7 @@ package struct StatefulPlan: Sendable {
     ) -> [Change] {
         let selector = MatchSelector(set["spec", "selector"])
         guard selector.requirements?.isEmpty == false else { return [] }
-        let ownership = ControllerRefManager(set, .statefulSets, kind, selector)
+        let ownership = ControllerRefManager(owner: set, resource: .statefulSets, kind: kind, selector: selector)
         let members = pods.filter { $0.owner != nil || StatefulPod($0, of: set.name) != nil }
         let ownershipChanges = ownership.changes(members)
         let history = StatefulHistory(set, revisions)
