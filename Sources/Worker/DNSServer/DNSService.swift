@@ -136,10 +136,7 @@ package final class DNSService: Sendable {
 
     /// Stops reading queries, answers the pending ones, and closes the sockets.
     package func stop() async {
-        let openChannels = channels.withLock { channels in
-            defer { channels = [] }
-            return channels
-        }
+        let openChannels = channels.withLock { exchange(&$0, with: []) }
         for channel in openChannels {
             do { try await channel.setOption(.autoRead, value: false).get() } catch {
                 logger.debug("dns: \(error)")

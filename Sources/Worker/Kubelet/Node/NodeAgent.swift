@@ -297,10 +297,7 @@ package final class NodeAgent: Sendable {
     private func updatePodCIDRs(_ node: JSON) {
         var cidrs = (node["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         if cidrs.isEmpty, let single = node["spec", "podCIDR"]?.string?.nonEmpty { cidrs = [single] }
-        let changed = state.withLock { state in
-            defer { state.podCIDRs = cidrs }
-            return state.podCIDRs != cidrs
-        }
+        let changed = state.withLock { exchange(&$0.podCIDRs, with: cidrs) != cidrs }
         if changed { onPodCIDRs(cidrs) }
     }
 

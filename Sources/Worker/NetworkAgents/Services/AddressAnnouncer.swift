@@ -71,10 +71,7 @@ package final class AddressAnnouncer: Sendable {
     /// only falls silent, because a successor on this machine announces the addresses.
     package func stop(handsOver: Bool = true) {
         mailbox.change { ($0.isStopped, $0.handsOver) = (true, handsOver) }
-        let running = thread.withLock { thread in
-            defer { thread = nil }
-            return thread
-        }
+        let running = thread.withLock { $0.take() }
         if let running { pthread_join(running, nil) }
     }
 }

@@ -35,9 +35,6 @@ package final class ProxyMetrics: Sendable {
 
     /// Returns and clears the time of the oldest pending change; nil if there is none.
     func takeOldestChangeTime() -> ContinuousClock.Instant? {
-        oldestPendingChange.withLock { since in
-            defer { since = nil }
-            return since
-        }
+        oldestPendingChange.withLock { $0.take() }
     }
 }

@@ -261,10 +261,7 @@ package final class ServiceAgent: Sendable {
 
     /// Applies the pending changes of each IP family, even if another family fails. Returns whether all succeeded.
     private func syncRules(_ keepers: [RuleKeeper], isFirstSync: Bool) -> Bool {
-        let needsRepair = isRepairRequested.withLock { isRequested in
-            defer { isRequested = false }
-            return isRequested
-        }
+        let needsRepair = isRepairRequested.withLock { exchange(&$0, with: false) }
         var failure: String?
         let oldestChangeTime = metrics.takeOldestChangeTime()
         for (keeper, place) in zip(keepers, places) {

@@ -53,10 +53,7 @@ package final class OperationMetrics: Sendable {
     package func recordPoll(since start: Nanoseconds) {
         let now = Clock.steady()
         pollDurations.observe(Self.seconds(from: start, to: now))
-        let last = lastPollAt.withLock { last in
-            defer { last = now }
-            return last
-        }
+        let last = lastPollAt.withLock { exchange(&$0, with: now) }
         if let last { pollIntervals.observe(Self.seconds(from: last, to: now)) }
     }
 
