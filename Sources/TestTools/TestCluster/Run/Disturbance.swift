@@ -12,10 +12,6 @@ struct Disturbance {
     /// The replica that is killed or frozen.
     let victim: Int
 
-    init(_ fault: APIFault, traffic: Traffic, rival: Rival, replicas: [UserProcess], victim: Int) {
-        (self.fault, self.traffic, self.rival, self.replicas, self.victim) = (fault, traffic, rival, replicas, victim)
-    }
-
     func perform(milliseconds: Int, struck: () -> Void) async throws {
         guard traffic.with({ $0.interference.begin(fault) }) else {
             throw TestObstacle("\(fault.rawValue) acts already")

@@ -165,7 +165,8 @@ final class Striker: Sendable {
         defer { if breaksRequests { traffic.with { $0.log.replicas.endDisruption() } } }
         switch fault.kind {
         case .api(let kind, _):
-            let disturbance = Disturbance(kind, traffic: traffic, rival: rival, replicas: replicas, victim: victim)
+            let disturbance = Disturbance(
+                fault: kind, traffic: traffic, rival: rival, replicas: replicas, victim: victim)
             try await disturbance.perform(milliseconds: fault.milliseconds) { struck([]) }
         case .host(let choice):
             if choice.touchesWorkers { traffic.with { $0.log.replacements.isExcused = true } }
