@@ -1,5 +1,6 @@
 // An API server whose store has encrypted values: nothing changes for clients, and the disk never has a plain value.
 import API
+import APIServer
 import Foundation
 import KVCore
 import KVReplica

@@ -1,5 +1,6 @@
 // Validation of Services, in Kubernetes' order. Cluster IPs and IP families are checked in `ServiceFamilies.swift`.
 import API
+import Objects
 
 struct ServiceValidation {
     let service: JSON

@@ -1,4 +1,5 @@
 // Runs blocking cgroup changes on other threads, for async callers.
+import Polling
 import System
 
 extension Cgroups {
