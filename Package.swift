@@ -197,7 +197,9 @@ let package = Package(
         module("Sources/Net/Tracing", uses: "NetHTTP NetPKI Protobuf Logging NIOCore"),
         module("Sources/Net/NetBalancer", uses: "NetConnections Polling Logging NIOCore NIOPosix"),
         module("Sources/Net/NetConnections", uses: "NIOCore NIOPosix"),
-        module("Sources/Net/NetPKI", uses: "CChain System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
+        module(
+            "Sources/Net/NetPKI",
+            uses: "CChain CLinux System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
         // KVStore
         module("Sources/KVStore/KVCore", uses: "Raft"),
         module("Sources/KVStore/KVDisk", uses: "CSQLite KVCore Raft"),
@@ -455,7 +457,7 @@ let package = Package(
                 PodStreams Pods Polling Protobuf Scheduler ServiceRules Supervision System TestDisk TestSupport Tracing
                 Logging NIOCore NIOPosix
                 """),
-        tests("AdminTests", uses: "API Admin DevCluster Health Machine Operations Polling Program Turns"),
+        tests("AdminTests", uses: "API Admin DevCluster Health Machine NetPKI Operations Polling Program Turns"),
         tests("CommandsTests", uses: "API Commands Objects Program ArgumentParser NIOCore"),
         tests("RecoveryTests", uses: "API Fencing KVCore LocalVolumes Objects Operations Raft"),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects Operations"),

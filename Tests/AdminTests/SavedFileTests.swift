@@ -2,6 +2,7 @@
 import API
 import Glibc
 import Machine
+import NetPKI
 import Testing
 
 @Suite struct SavedFileTests {
@@ -33,7 +34,23 @@ import Testing
     @Test func `a configuration reads alike in every encoding with a byte order mark`() throws {
         for bytes in encodings(of: "key: é😀\r\n") {
             try withFile(bytes) { path throws in #expect(try ConfigurationFile.read(path) == ["key": "é😀"]) }
+            try withPipe(bytes) { path throws in #expect(try ConfigurationFile.read(path) == ["key": "é😀"]) }
         }
+    }
+
+    @Test func `a line that another program has appended in its own encoding does no harm`() throws {
+        for bytes in encodings(of: "key: value\n") {
+            for line in [[0x0A], Array("# caf".utf8) + [0xE9, 0x0A]] {
+                try withFile(bytes + line) { path throws in
+                    #expect(try SavedText.read(path).hasPrefix("key: value\n"))
+                }
+            }
+        }
+    }
+
+    @Test func `an empty file is empty text, and one above the limit is refused`() throws {
+        try withFile([]) { path throws in #expect(try SavedText.read(path) == "") }
+        try withPipe([65, 66]) { path in #expect(throws: (any Error).self) { try SavedText.read(path, limit: 1) } }
     }
 
     @Test func `a configuration may have a comment in Latin-1, and come through a pipe`() throws {

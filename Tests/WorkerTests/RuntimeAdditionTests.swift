@@ -56,6 +56,11 @@ struct RuntimeAdditionTests {
         #expect(try merged([:]).text == Self.own)
     }
 
+    @Test func `a file with a byte order mark counts`() throws {
+        let (text, problems) = try merged(["1.toml": "\u{FEFF}[debug]\nformat = \"json\""])
+        #expect(problems == [] && text.contains("json"))
+    }
+
     @Test func `a file with a mistake is left out and named, and the others count`() throws {
         let (text, problems) = try merged(["1.toml": "[debug]\nlevel =", "2.toml": "[debug]\nformat = \"json\""])
         #expect(problems.count == 1 && problems[0].hasSuffix("/1.toml: line 2: a value is missing"))

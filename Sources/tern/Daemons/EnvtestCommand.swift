@@ -49,11 +49,11 @@ package struct EnvtestCommand: AsyncParsableCommand {
         var configuration = try command.settings()
         (configuration.build, configuration.apiPort) = (.current, command.securePort)
         let certificate = try TLSIdentity(
-            certificatePEM: try Files.text(flags.certificateFile), keyPEM: try Files.text(flags.keyFile))
+            certificatePEM: try SavedText.read(flags.certificateFile), keyPEM: try SavedText.read(flags.keyFile))
         try configuration.use(StandIn(certificate: certificate), controllers: controller)
         try Files.makeDirectory("\(configuration.dataDirectory)/store", mode: 0o700)
         try ClusterIdentity.writeDisposable(
-            to: configuration.identityDirectory, tokenKeyPEM: try Files.text(flags.tokenKeyFile))
+            to: configuration.identityDirectory, tokenKeyPEM: try SavedText.read(flags.tokenKeyFile))
         let master = try await MasterNode.enter(configuration, group: group, logger: logger)
         try await master.start()
         command.access.watchConfigFiles(master, issuers: command.issuers, logger)

@@ -3,6 +3,7 @@
 import API
 import CRI
 import Logging
+import NetPKI
 import NodeHost
 import PodStorage
 import Pods
@@ -219,7 +220,7 @@ extension PodExecutor {
         let directory = volumes.podDirectory(context.spec.uid)
         try Files.makeDirectory(directory)
         if !mounts.contains(where: { $0.containerPath == "/etc/hosts" }) {
-            let hostText = context.spec.isHostNetwork ? try Files.text(configuration.hostsFile) : ""
+            let hostText = context.spec.isHostNetwork ? try SavedText.read(configuration.hostsFile) : ""
             let text = HostsFile.text(
                 context.pod, podIPs: context.ips, hostFile: hostText, domain: configuration.clusterDomain)
             try Files.writeInPlace(Array(text.utf8), to: directory + "/etc-hosts")

@@ -4,6 +4,7 @@
 import API
 import CRI
 import Logging
+import NetPKI
 import NodeHost
 import PodStorage
 import Pods
@@ -157,10 +158,10 @@ package final class PodExecutor: Sendable {
     var nodeWithHostDNS: NodeSettings {
         var node = node
         do throws(FileError) {
-            let primary = DNSSettings(resolvConf: try Files.text(configuration.resolvConf))
+            let primary = DNSSettings(resolvConf: try SavedText.read(configuration.resolvConf))
             let path = configuration.resolvedConf
             let upstream =
-                primary.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : primary
+                primary.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try SavedText.read(path)) : primary
             node.hostDNS = upstream.servers.isEmpty ? primary : upstream
         } catch {
             logger.warning("failed to read the host's resolver configuration", metadata: ["error": "\(error)"])

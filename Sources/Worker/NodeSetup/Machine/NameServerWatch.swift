@@ -3,6 +3,7 @@
 import API
 import DNSServer
 import Logging
+import NetPKI
 import Polling
 import System
 
@@ -31,7 +32,7 @@ package struct NameServerWatch: Sendable {
     @discardableResult
     package func reload(ifChangedFrom previousText: String?) -> String? {
         let text: String
-        do throws(FileError) { text = try Files.text(file, limit: Self.fileBytesMax) } catch {
+        do throws(FileError) { text = try SavedText.read(file, limit: Self.fileBytesMax) } catch {
             // Keep the current servers, because the file may be missing briefly while it is replaced.
             if !error.isMissing { logger.warning("dns: \(error)") }
             return previousText

@@ -1,6 +1,7 @@
 // Merges the operator's drop-in files, such as runtimes for RuntimeClasses, into the configuration of the worker's own
 // containerd. They are merged value by value, because containerd's own `imports` would replace a plugin's whole
 // section, including the worker's network and sandbox image.
+import NetPKI
 import System
 
 package struct ContainerdDropIns: Sendable {
@@ -40,7 +41,7 @@ package struct ContainerdDropIns: Sendable {
     }
 
     private func read(_ path: String) throws -> TOMLTables {
-        var tables = try TOMLTables(try Files.text(path, limit: Self.bytesMax))
+        var tables = try TOMLTables(try SavedText.read(path, limit: Self.bytesMax))
         // `$0` is a value's path, so `$0[0]` is its top-level table or key.
         tables.filter { !Self.protectedKeys.contains($0[0]) }
         tables.rename(Self.criTable.current, to: Self.criTable.older)

@@ -82,7 +82,7 @@ package struct RegistryHosts: Sendable {
                 "\(folder)/\(name)/\(Self.hostsFile)", "\(folder)/\(name)/\(Self.authorityFile)"
             )
             let isPresent: Bool = Files.exists(hosts)
-            if isPresent, try !Files.text(hosts).hasPrefix(Self.mark) {
+            if isPresent, try !SavedText.read(hosts).hasPrefix(Self.mark) {
                 if registries[name] != nil { overridden.append(name) }
             } else if let registry = registries[name] {
                 try Files.makeDirectory("\(folder)/\(name)")

@@ -138,7 +138,7 @@ struct AdoptionCheck {
             verdict.refusals += Self.versionProblem(
                 "the kubelet of \(node.name)", node["status", "nodeInfo", "kubeletVersion"]?.string)
         }
-        let tls: ClientTLS = try ClientTLS(trustRootsPEM: try Files.text("\(site.kubeadm.pki.path)/ca.crt"))
+        let tls: ClientTLS = try ClientTLS(trustRootsPEM: try SavedText.read("\(site.kubeadm.pki.path)/ca.crt"))
         let http: HTTPClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
         await withTaskGroup(of: Verdict.self) { group in

@@ -6,6 +6,7 @@ import Adoption
 import FoundationEssentials
 import Glibc
 import Machine
+import NetPKI
 import Operations
 import Polling
 import Program
@@ -191,7 +192,7 @@ extension MachineServices {
     func remembering(_ record: AdoptionRecord?) throws -> MachineServices {
         guard givenDataDir == nil, let record, !Files.exists(settingsFile(.master)) else { return self }
         let file: String = "\(settingsFile(.master)).disabled"
-        let disabled: ServiceFlags? = Files.exists(file) ? ServiceFlags(.master, file: try Files.text(file)) : nil
+        let disabled: ServiceFlags? = Files.exists(file) ? ServiceFlags(.master, file: try SavedText.read(file)) : nil
         var services: MachineServices = self
         services.givenDataDir = disabled?["--data-dir"] ?? record.dataDirectory
         return services

@@ -48,7 +48,7 @@ struct KubeadmBackup {
     private static func requireSameAuthority(_ pki: KubeadmPKI, _ objects: StoredObjects) throws {
         let key: Key = StoreKey.object(.configMaps, namespace: "kube-system", name: "kube-root-ca.crt")
         guard let published = try objects.object(at: key)?["data", "ca.crt"]?.string else { return }
-        guard try haveSameKey(published, try Files.text("\(pki.path)/ca.crt")) else {
+        guard try haveSameKey(published, try SavedText.read("\(pki.path)/ca.crt")) else {
             throw Refusal(["\(pki.path) belongs to another cluster than the snapshot"])
         }
     }

@@ -27,9 +27,9 @@ package struct KubeadmPKI {
     func copyIdentity(to target: String, encryptionFile: String?) throws {
         guard !Files.exists("\(target)/\(ClusterIdentity.completionMarkerFile)") else { return }
         try Files.makeDirectory(target, mode: 0o700, isDurable: true)
-        if let encryptionFile { try PrivateFile.write(try Files.text(encryptionFile), to: KeyFile.path(target)) }
+        if let encryptionFile { try PrivateFile.write(try SavedText.read(encryptionFile), to: KeyFile.path(target)) }
         for (name, source) in Self.identityFiles {
-            try PrivateFile.write(try Files.text("\(path)/\(source)"), to: "\(target)/\(name)")
+            try PrivateFile.write(try SavedText.read("\(path)/\(source)"), to: "\(target)/\(name)")
         }
     }
 
@@ -39,7 +39,7 @@ package struct KubeadmPKI {
 
     /// The names and addresses in kube-apiserver's certificate.
     func servingNames() throws -> [String] {
-        let certificate: ClientCertificate = try ClientCertificate(pem: try Files.text("\(path)/apiserver.crt"))
+        let certificate: ClientCertificate = try ClientCertificate(pem: try SavedText.read("\(path)/apiserver.crt"))
         return certificate.dnsNames + certificate.ipAddresses
     }
 }

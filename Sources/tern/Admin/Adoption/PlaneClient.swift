@@ -31,7 +31,8 @@ final class PlaneClient {
     init(_ machine: ControlMachine, port: Int, pki: String) throws {
         func tls(_ name: String, _ groups: [String], alpn: [String]) throws -> ClientTLS {
             let authority: CertificateAuthority = try CertificateAuthority(
-                certificatePEM: try Files.text("\(pki)/\(name).crt"), keyPEM: try Files.text("\(pki)/\(name).key"))
+                certificatePEM: try SavedText.read("\(pki)/\(name).crt"),
+                keyPEM: try SavedText.read("\(pki)/\(name).key"))
             let issued: IssuedCertificate = try authority.issue(
                 CertificateSpec(commonName: "tern-adopt", organizations: groups, usages: [.client]))
             return try ClientTLS(trustRootsPEM: authority.certificatePEM, identity: try TLSIdentity(issued), alpn: alpn)

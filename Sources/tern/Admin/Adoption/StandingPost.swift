@@ -26,7 +26,8 @@ struct StandingPost: HTTPService {
         on machine: ControlMachine, pki: KubeadmPKI, during body: () async throws -> Value
     ) async throws -> Value {
         let authority: CertificateAuthority = try CertificateAuthority(
-            certificatePEM: try Files.text("\(pki.path)/etcd/ca.crt"), keyPEM: try Files.text("\(pki.path)/etcd/ca.key")
+            certificatePEM: try SavedText.read("\(pki.path)/etcd/ca.crt"),
+            keyPEM: try SavedText.read("\(pki.path)/etcd/ca.key")
         )
         let issued: IssuedCertificate = try authority.issue(
             CertificateSpec(commonName: "tern-adopt", ipAddresses: [machine.address], usages: [.server]))

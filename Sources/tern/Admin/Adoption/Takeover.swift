@@ -5,6 +5,7 @@ import API
 import APIClient
 import Adoption
 import KVEtcd
+import NetPKI
 import Objects
 import Polling
 import Program
@@ -78,7 +79,7 @@ struct Takeover {
     /// Equal on machines whose masters would behave alike. It is made of nothing secret.
     private func digest(_ record: AdoptionRecord) throws -> String {
         let files: [String] = try ["ca.crt", "etcd/ca.crt", "front-proxy-ca.crt", "sa.pub"].map {
-            try Files.text("\(site.kubeadm.pki.path)/\($0)")
+            try SavedText.read("\(site.kubeadm.pki.path)/\($0)")
         }
         let keys: [String] = try KubeadmPKI.keys(record.encryptionFile).ring?.fingerprints.sorted() ?? []
         let flags: [String] = record.flags.filter { !$0.hasPrefix("--bind-address=") }.sorted()

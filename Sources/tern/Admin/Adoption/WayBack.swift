@@ -50,7 +50,7 @@ struct WayBack {
         }
         var reasons: [String] = try KubeadmPKI.identityFiles.filter { name, source in
             try Files.exists("\(identity)/\(name)")
-                && Files.text("\(identity)/\(name)") != Files.text("\(kubeadm.pki.path)/\(source)")
+                && SavedText.read("\(identity)/\(name)") != SavedText.read("\(kubeadm.pki.path)/\(source)")
         }.map { "\($0.name) was replaced, and kubeadm's certificates belong to the old one, which only a backup has" }
         let pods: [StaticPod] = try KubeadmComponent.allCases.map(kubeadm.pod)
         let files: [String] = pods.flatMap(\.credentialFiles) + ["\(kubeadm.directory)/admin.conf"].filter(Files.exists)
@@ -81,7 +81,7 @@ struct WayBack {
         let settingsFile: String = services.settingsFile(.master)
         let settings: ServiceFlags? = try [settingsFile, "\(settingsFile).disabled"].first(where: Files.exists).flatMap
         {
-            ServiceFlags(.master, file: try Files.text($0))
+            ServiceFlags(.master, file: try SavedText.read($0))
         }
         let own: String = settings?["--encryption-provider-config"] ?? KeyFile.path(identity)
         let keys: KubernetesKeys = try KubeadmPKI.keys(Files.exists(own) ? own : record.encryptionFile)
@@ -95,7 +95,7 @@ struct WayBack {
     /// The end of the certificate in a PEM file or a kubeconfig.
     private static func expiry(of file: String) throws -> Int64 {
         guard Files.exists(file) else { return 0 }
-        let text: String = try Files.text(file)
+        let text: String = try SavedText.read(file)
         if text.contains("-----BEGIN") { return try ClientCertificate(pem: text).notAfter }
         guard let data = try YAML.parse(text)["users"]?[0]?["user", "client-certificate-data"]?.string else {
             return .max
@@ -106,7 +106,7 @@ struct WayBack {
     /// The kubelet deletes images that no pod uses.
     private static func missingImages(_ pods: [StaticPod]) async throws -> [String] {
         let words: [Substring] = try kubeletFiles.map { "/var/lib/kubelet/\($0)" }.filter(Files.exists).flatMap {
-            try Files.text($0).split { $0.isWhitespace || "=\"'".contains($0) }
+            try SavedText.read($0).split { $0.isWhitespace || "=\"'".contains($0) }
         }
         let socket: Substring =
             words.first { $0.hasPrefix("unix://") }?.dropFirst("unix://".count) ?? "/run/containerd/containerd.sock"

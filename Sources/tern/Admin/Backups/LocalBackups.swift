@@ -6,6 +6,7 @@ import Glibc
 import KVCore
 import KVEtcd
 import Machine
+import NetPKI
 import Operations
 import Polling
 import Program
@@ -152,7 +153,7 @@ package struct LocalBackups {
     /// Copies the settings file, and the files that its flags name.
     private static func copySettings(_ file: String, to workDirectory: String) throws {
         try Subprocess.run(["cp", file, "\(workDirectory)/master.env"])
-        for path in SettingsFiles.named(by: ServiceFlags(.master, file: try Files.text(file))?.arguments ?? []) {
+        for path in SettingsFiles.named(by: ServiceFlags(.master, file: try SavedText.read(file))?.arguments ?? []) {
             let target: String = "\(workDirectory)/\(SettingsFiles.folder)\(path)"
             do {
                 try Files.makeDirectory(Files.parent(of: target), mode: 0o700)

@@ -7,6 +7,7 @@ import Identity
 import KVCore
 import KVEtcd
 import Machine
+import NetPKI
 import Operations
 import Polling
 import Program
@@ -173,7 +174,7 @@ package struct OffsiteBackups {
         try Files.write(current.rcloneConfiguration, to: file, mode: 0o600)
         func keepRenewal() async throws {
             var changed: OffsiteSettings = current
-            changed.rcloneConfiguration = try Files.text(file)
+            changed.rcloneConfiguration = try SavedText.read(file)
             guard changed != current else { return }
             if settings.isSealed { changed = try await sealed(changed) }
             // If another master has renewed the token meanwhile, its token stays.

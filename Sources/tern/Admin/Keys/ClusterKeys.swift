@@ -6,6 +6,7 @@ import DevCluster
 import Health
 import Identity
 import Machine
+import NetPKI
 import Operations
 import Program
 import System
@@ -167,7 +168,8 @@ package struct ClusterKeys {
         if let layout = target.layout { return try Cluster(layout: layout).renewClientFiles() }
         guard let master = target.master else { return }
         let kubeconfig = "\(target.machine.configDir)/kubeconfig"
-        let server = Files.exists(kubeconfig) ? try Files.text(kubeconfig).firstMatch(of: #/server: (\S+)/#)?.1 : nil
+        let server =
+            Files.exists(kubeconfig) ? try SavedText.read(kubeconfig).firstMatch(of: #/server: (\S+)/#)?.1 : nil
         try target.machine.writeKubeconfig(server: master.server, overwrite: true)
         if let server { try target.machine.redirectKubeconfig(to: String(server)) }
     }

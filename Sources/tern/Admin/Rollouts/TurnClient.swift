@@ -5,6 +5,7 @@ import Glibc
 import Health
 import NIOCore
 import NetHTTP
+import NetPKI
 import NodeSetup
 import Operations
 import Polling

@@ -5,6 +5,7 @@ import API
 import APIClient
 import Identity
 import Machine
+import NetPKI
 import Operations
 import Program
 import System
@@ -120,7 +121,7 @@ package struct FirstMaster {
             throw CommandFailure("the shared address \(newAddress) does not work, so the change was undone")
         }
         // Without the flag, a server that the operator has chosen stays.
-        let kubeconfig: String = try Files.text("\(machine.configDir)/kubeconfig")
+        let kubeconfig: String = try SavedText.read("\(machine.configDir)/kubeconfig")
         let isUnedited: Bool = kubeconfig.contains("server: \(ownServer)")
         let isOutdated: Bool = wanted.formerAddresses.contains {
             kubeconfig.contains("server: https://\($0.description.bracketed):\(port)")

@@ -233,7 +233,7 @@ struct MasterJoin {
     private func write(_ identityFiles: [String: String]) throws {
         try Files.makeDirectory(identity, mode: 0o700)
         let authority = "\(identity)/ca.crt"
-        if Files.exists(authority), try Files.text(authority) != identityFiles["ca.crt"] {
+        if Files.exists(authority), try SavedText.read(authority) != identityFiles["ca.crt"] {
             throw CommandFailure("\(identity) has the identity of another cluster: repeat with --replace")
         }
         try Self.write(identityFiles, to: identity)

@@ -8,6 +8,7 @@ import Logging
 import Machine
 import NIOPosix
 import NetBalancer
+import NetPKI
 import NodeSetup
 import Operations
 import Program
@@ -160,7 +161,7 @@ package struct SecretJoin {
     private func rejoining(_ place: Place?) async throws -> Work {
         let files = NodeFiles(dataDirectory: "\(machine.dataDir)/worker")
         let authority: String = place == nil ? files.authority : "\(try machine.identity())/ca.crt"
-        let hash: String = try NodeJoin.hash(ofAuthority: try Files.text(authority))
+        let hash: String = try NodeJoin.hash(ofAuthority: try SavedText.read(authority))
         let others: [Backend] = try rollCall.servers(rollCall.entries.filter { $0 != place?.entry })
         if try progress.stage == nil, !others.isEmpty {
             let probe = NodeJoin(node: "", address: "", servers: others, token: "", authorityHash: hash, files: files)

@@ -1,5 +1,6 @@
 // The checks and advice of `tern doctor` and `tern join` about this machine's firewalls.
 import API
+import NetPKI
 import NodeSetup
 import Operations
 import Program
@@ -30,7 +31,7 @@ package enum MachineFirewall {
     /// The active firewall and its rules; nil unless it is ufw or firewalld.
     static func active() -> (program: MachinePorts.Firewall, rules: String)? {
         do {
-            if Subprocess.find("ufw") != nil, try Files.text("/etc/ufw/ufw.conf").contains("\nENABLED=yes") {
+            if Subprocess.find("ufw") != nil, try SavedText.read("/etc/ufw/ufw.conf").contains("\nENABLED=yes") {
                 return (.ufw, try Subprocess.run(["ufw", "show", "added"]))
             }
             guard Subprocess.find("firewall-cmd") != nil else { return nil }

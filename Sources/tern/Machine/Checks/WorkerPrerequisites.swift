@@ -1,5 +1,6 @@
 // Programs that a worker needs on its machine, and the packages that contain them.
 import Glibc
+import NetPKI
 import NodeSetup
 import Operations
 import Program

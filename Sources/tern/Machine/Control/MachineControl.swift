@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetHTTP
+import NetPKI
 import Program
 import ServiceRules
 import Synchronization
@@ -60,7 +61,8 @@ package struct MachineControl: HTTPService {
         if request.method == "GET", request.path == Self.path { return try facts(request) }
         if request.method == "POST", request.path == MachineOrder.path {
             let order: MachineOrder = try MachineOrder.verified(
-                Array(request.body.readableBytesView), start: start, authorityPEM: try Files.text(orders.authorityFile))
+                Array(request.body.readableBytesView), start: start,
+                authorityPEM: try SavedText.read(orders.authorityFile))
             if ![.compareConfig, .keepPods].contains(order.kind) { logger.info("on order: \(order.kind.rawValue)") }
             let answer: JSON = try orders.perform(order)
             if order.kind == .tryConfig { schedule(.restart, 1, after: response) }

@@ -2,6 +2,7 @@
 // closed loses nothing. A process that never ends would hold up a restart, an upgrade or a reboot.
 import Glibc
 import NIOPosix
+import NetPKI
 import Program
 import System
 

@@ -2,6 +2,7 @@
 // in its runtime directory, for which `tern-reboot-order.path` or `tern-poweroff-order.path` waits.
 import API
 import Glibc
+import NetPKI
 import Operations
 import Program
 import System

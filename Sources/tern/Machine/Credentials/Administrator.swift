@@ -38,7 +38,7 @@ package enum Administrator {
     ) throws {
         let folder = kubeconfig.lastIndex(of: "/").map { String(kubeconfig[..<$0]) } ?? "."
         for (path, group) in [(kubeconfig, Administrators.group), ("\(folder)/\(emergencyFile)", "system:masters")]
-        where try overwrite || !Files.exists(path) || isRefused(try Files.text(path), by: identity) {
+        where try overwrite || !Files.exists(path) || isRefused(try SavedText.read(path), by: identity) {
             let issued = try identity.kubeconfigCertificate(name: name, group: group)
             let text = Kubeconfig.text(authorityPEM: identity.clusterCA.certificatePEM, issued, server: server)
             try Files.write(text, to: path, mode: 0o600, isDurable: true)

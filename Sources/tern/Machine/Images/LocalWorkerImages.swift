@@ -1,4 +1,5 @@
 // The images of this machine's worker, through containerd's `ctr`.
+import NetPKI
 import NodeSetup
 import Operations
 import Program
@@ -19,7 +20,8 @@ package enum LocalWorkerImages {
     /// Runs `ctr images` with these arguments against the worker's containerd, and returns the output.
     package static func run(_ arguments: [String]) throws -> String {
         let file = "\(MachineServices.defaultSettingsDirectory)/worker.env"
-        let settings = Files.exists(file) ? try ServiceFlags(.worker, file: Files.text(file))?.withKubeletFile() : nil
+        let settings =
+            Files.exists(file) ? try ServiceFlags(.worker, file: SavedText.read(file))?.withKubeletFile() : nil
         let socket = try settings?["--container-runtime-endpoint"].map(socket) ?? Containerd.socket
         let folder: String? = socket == Containerd.socket ? settings?["--data-dir"] : nil
         let output: String = try Subprocess.run(

@@ -2,6 +2,7 @@
 import API
 import Identity
 import KVReplica
+import NetPKI
 import Operations
 import Program
 import System
@@ -57,7 +58,7 @@ extension MachineServices {
     /// address, which answers without a majority too.
     package func redirectKubeconfig(to server: String) throws {
         let path: String = "\(configDir)/kubeconfig"
-        var text: String = try Files.text(path)
+        var text: String = try SavedText.read(path)
         let lines: [Range<String.Index>] = text.ranges(of: #/server: \S+/#)
         guard lines.count == 1 else {
             return printError("\(path) stays as it is: the cluster's server is \(server)")

@@ -2,6 +2,7 @@
 // runs.
 import Glibc
 import LocalHosts
+import NetPKI
 import Operations
 import Program
 import System
@@ -43,7 +44,7 @@ package struct MachineServices {
     /// The flags of this machine's service with that role; nil if there is no such service.
     package func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
         guard Files.exists(settingsFile(role)) else { return nil }
-        guard let settings = ServiceFlags(role, file: try Files.text(settingsFile(role))) else {
+        guard let settings = ServiceFlags(role, file: try SavedText.read(settingsFile(role))) else {
             throw CommandFailure("\(settingsFile(role)) has no line TERN_\(role.rawValue.uppercased())_FLAGS=\"...\"")
         }
         return settings

@@ -1,5 +1,6 @@
 // Reads the words of a secret from a file or from standard input (`-`).
 import Glibc
+import NetPKI
 import Operations
 import Program
 import System
@@ -23,9 +24,9 @@ package enum SecretFile {
             guard bytesRead >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
             if bytesRead == 0 { break }
             bytes.append(byte)
-            if isSeparator(byte) && words(bytes).count == count { break }
+            if isSeparator(byte), try words(bytes).count == count { break }
         }
-        return words(bytes)
+        return try words(bytes)
     }
 
     package static func clusterSecret(_ path: String) throws -> ClusterSecret {
@@ -38,9 +39,9 @@ package enum SecretFile {
     /// Words are separated by spaces and control characters.
     private static func isSeparator(_ byte: UInt8) -> Bool { byte > 0 && byte <= UInt8(ascii: " ") }
 
-    /// Secrets are ASCII, so bytes in front of the first such character and zero bytes are no part of them.
-    private static func words(_ bytes: [UInt8]) -> [String] {
-        bytes.drop { $0 > 0x7F }.filter { $0 != 0 }.split(whereSeparator: isSeparator)
-            .map { String(decoding: $0, as: UTF8.self) }
+    private static func words(_ bytes: [UInt8]) throws(FileError) -> [String] {
+        try SavedText.text(of: bytes).utf8.split(whereSeparator: isSeparator).map {
+            String(decoding: $0, as: UTF8.self)
+        }
     }
 }
