@@ -190,7 +190,7 @@ struct RegistryTests {
             own["metadata", "annotations", SpareImages.annotation] = .string("\(tag)=1000")
             try await eventually("the first image is there") {
                 node.bench.client.put(.nodes, own)
-                return try await node.bench.runtime.image(tag) != nil
+                return try await node.bench.runtime.image(tag)?.digests.isEmpty == false
             }
             let first = try #require(try await node.bench.runtime.image(tag))
             let pinned: String = try #require(first.digests.first)
