@@ -35,7 +35,12 @@ struct SmallDiskTests {
         while count < (isFilledByOthers ? 30 : 500), await store.put("large/\(count)", value) { count += 1 }
         #expect((30..<500).contains(count))
         if isFilledByOthers {
-            try await eventually("the database has the values") { size("\(disk)/data/state.sqlite") > 25_000_000 }
+            try await eventually("the database has the values") {
+                // A store without writes keeps its last batch in the WAL for minutes.
+                #expect(await store.put("large/last", String(value.prefix(40_000))))
+                try await Task.sleep(for: .seconds(1))
+                return size("\(disk)/data/state.sqlite") > 25_000_000
+            }
             takeAllSpace(disk)
             try await eventually("writes are refused") { await !store.put("more", "1") }
         }
