@@ -113,7 +113,7 @@ lint: ## check Swift, shell and Python
 format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
 
-flags: ## write the pages of flags and findings in docs/reference from the program
+flags: ## write the reference pages of flags and findings
 	UPDATE=1 sh scripts/test.sh --filter 'HelpTests/.*the page of flags'
 
 pictures: ## make the manual's pictures again, as root: WHAT="modules drill"

@@ -47,6 +47,8 @@ def monitoring() -> list[Step]:
         Holds("curl -fsS --cacert ca.crt -H \"Authorization: Bearer $(cat token)\" https://10.99.0.4:10250/metrics"),
         page("curl --cacert ca.crt https", own=master, says="at risk"),
         page("curl --cacert ca.crt -H", own=master, says="no-backups"),
+        page("kubectl annotate namespace default"),
+        Holds("kubectl get namespace default -o yaml | grep 'tern.local/health: ignore'"),
         page("tern doctor --accept single-master", own={"single-master": "no-backups"}),
         Holds("curl -fsS --cacert ca.crt https://10.99.0.1:6443/tern/health"),
         page("tern doctor --accept node-down", 3, own={"--for 7d": "--for 7d --subject w2"}, says="node-down.*spare"),
