@@ -1,6 +1,6 @@
 # The targets that people type. `make help` lists them.
 .PHONY: help up down build install deb tarball check test test-all test-long test-system test-install test-release
-.PHONY: lint format flags pictures sim chaos chaos-check soak bench fuzz
+.PHONY: test-adopt lint format flags pictures sim chaos chaos-check soak bench fuzz
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -100,6 +100,10 @@ endif
 
 test-install: ## short for test-system NAME=install: WHAT=year; needs make build
 	@$(MAKE) --no-print-directory test-system NAME=install
+
+# Short for test-system NAME=adopt.
+test-adopt:
+	@$(MAKE) --no-print-directory test-system NAME=adopt
 
 # scripts/release/plan.py finds the test targets by their names, and reads in their help which take a seed or a cluster.
 test-release: ## every test on the release build, as root: WHAT="sim twin" SEED=n
