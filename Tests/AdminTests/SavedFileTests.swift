@@ -65,4 +65,11 @@ import Testing
             try withPipe(bytes) { path throws in #expect(try SecretFile.words(path, 2) == ["token", "key"]) }
         }
     }
+
+    @Test func `zero bytes after a secret are no part of it`() throws {
+        for end in ["\0", "\0\n", "\0\0\0"] {
+            try withPipe(Array("token\(end)".utf8)) { path throws in #expect(try SecretFile.words(path, 1) == ["token"])
+            }
+        }
+    }
 }

@@ -24,7 +24,8 @@ package enum SecretFile {
             guard bytesRead >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
             if bytesRead == 0 { break }
             bytes.append(byte)
-            if isSeparator(byte), try words(bytes).count == count { break }
+            // A zero byte may be half a character of UTF-16.
+            if byte != 0, isSeparator(byte), try words(bytes).count == count { break }
         }
         return try words(bytes)
     }
@@ -37,7 +38,7 @@ package enum SecretFile {
     }
 
     /// Words are separated by spaces and control characters.
-    private static func isSeparator(_ byte: UInt8) -> Bool { byte > 0 && byte <= UInt8(ascii: " ") }
+    private static func isSeparator(_ byte: UInt8) -> Bool { byte <= UInt8(ascii: " ") }
 
     private static func words(_ bytes: [UInt8]) throws(FileError) -> [String] {
         try SavedText.text(of: bytes).utf8.split(whereSeparator: isSeparator).map {
