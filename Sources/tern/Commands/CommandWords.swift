@@ -15,7 +15,7 @@ struct CommandWords {
         "--kubeconfig", "--context", "--server", "--pki-dir", "--config-dir", "--output", "-o"
     ]
     /// The options that collect their values. A test compares this with the commands.
-    static let repeatableOptions: Set<String> = ["--tls-san", "--recipient", "--url", "--check", "--lost"]
+    static let repeatableOptions: Set<String> = ["--tls-san", "--recipient", "--url", "--check", "--lost", "--worker"]
     private static let commonFlags: Set<String> = ["--dry-run", "--yes", "-y", "-ojson"]
 
     /// The arguments without aliases.
