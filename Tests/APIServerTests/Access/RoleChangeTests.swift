@@ -30,7 +30,7 @@ struct RoleChangeTests {
         let (isBinding, isLocal) = (roll(4) > 0, roll(3) > 0)
         let resource: GroupVersionResource =
             isBinding ? (isLocal ? .roleBindings : .clusterRoleBindings) : (isLocal ? .roles : .clusterRoles)
-        let (namespace, name) = (isLocal ? ["default", "kube-public"][roll(2)] : nil, "x\(roll(isBinding ? 12 : 2))")
+        let (namespace, name) = (isLocal ? ["default", "other"][roll(2)] : nil, "x\(roll(isBinding ? 12 : 2))")
         do throws(StatusError) {
             try await client.delete(resource, namespace: namespace, name: name, DeleteOptions())
         } catch { try #require(error.isNotFound) }
@@ -55,7 +55,7 @@ struct RoleChangeTests {
     /// The rules, the missing roles and the reasons of some users.
     private static func answers(_ authorizer: RoleAuthorizer, _ reader: any ObjectReader) -> [String] {
         (0..<3).flatMap { number in
-            ["", "default", "kube-public"].flatMap { namespace -> [String] in
+            ["", "default", "other"].flatMap { namespace -> [String] in
                 let user = UserInfo(name: "s\(number)", groups: ["s0"])
                 let (rules, errors) = authorizer.rules(for: user, namespace: namespace, reader: reader)
                 let reasons = verbs.map { verb in
@@ -72,6 +72,8 @@ struct RoleChangeTests {
         _ seed: UInt64
     ) async throws {
         let server = try await TestServer()
+        _ = try await server.client.create(
+            .namespaces, namespace: nil, ["apiVersion": "v1", "kind": "Namespace", "metadata": ["name": "other"]])
         var dice = SeededGenerator(seed: seed)
         var history: [(reader: ViewReader, expected: [String])] = []
         let following = RoleAuthorizer()
@@ -89,18 +91,22 @@ struct RoleChangeTests {
 
     @Test func `a cursor returns only the keys that changed, in both directions`() async throws {
         let server = try await TestServer()
+        func create(_ name: String) async throws {
+            let role: JSON = [
+                "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": ["name": .string(name)]
+            ]
+            _ = try await server.client.create(.clusterRoles, namespace: nil, role)
+        }
+        for number in 0..<30 { try await create("r\(number)") }
         let prefix = Key(StoreKey.prefix(.clusterRoles))
         let before = server.server.objects.reader().view
         var cursor = ChangeCursor()
         let all = cursor.advance(to: before, prefix: prefix)
         #expect(all.count == before.count(.prefix(prefix)) && all.count > 20)
-        try await server.client.delete(.clusterRoles, namespace: nil, name: "system:node", DeleteOptions())
-        let role: JSON = [
-            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": ["name": "a"]
-        ]
-        _ = try await server.client.create(.clusterRoles, namespace: nil, role)
+        try await server.client.delete(.clusterRoles, namespace: nil, name: "r17", DeleteOptions())
+        try await create("a")
         let after = server.server.objects.reader().view
-        let changed = ["a", "system:node"].map { StoreKey.object(.clusterRoles, namespace: nil, name: $0) }
+        let changed = ["a", "r17"].map { StoreKey.object(.clusterRoles, namespace: nil, name: $0) }
         let found = [after, after, before].map { cursor.advance(to: $0, prefix: prefix) }
         #expect(found == [changed, [], changed])
         cursor.reportAgain(all[0])
