@@ -32,14 +32,15 @@ struct SmallDiskTests {
         #expect(try await store.becomesReady(), "\(store.lastWords)")
         #expect(await store.put("kept", "1"))
         var count = 0
-        while count < (isFilledByOthers ? 30 : 500), await store.put("large/\(count)", value) { count += 1 }
-        #expect((30..<500).contains(count))
+        // A database keeps up to 32 MiB of free pages for later writes, once its disk has room again.
+        while count < (isFilledByOthers ? 40 : 500), await store.put("large/\(count)", value) { count += 1 }
+        #expect((40..<500).contains(count))
         if isFilledByOthers {
             try await eventually("the database has the values") {
                 // A store without writes keeps its last batch in the WAL for minutes.
                 #expect(await store.put("large/last", String(value.prefix(40_000))))
                 try await Task.sleep(for: .seconds(1))
-                return size("\(disk)/data/state.sqlite") > 25_000_000
+                return size("\(disk)/data/state.sqlite") > 38_000_000
             }
             takeAllSpace(disk)
             try await eventually("writes are refused") { await !store.put("more", "1") }
