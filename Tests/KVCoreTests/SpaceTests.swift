@@ -44,6 +44,16 @@ func `history above the quota is compacted oldest first, unless early compaction
     #expect((2 * step...4 * step).contains(lab.cores[leader].state.historySizes.bytes))
 }
 
+@Test func `the history stops counting as short when a full disk has room again`() {
+    var (lab, leader) = smallLab()
+    lab.churn(25, at: leader)
+    lab.cores[leader].diskMeasured(roomBytes: -100 * step, isTight: true)
+    lab.pass(100)
+    #expect(lab.cores[leader].isHistoryShort)
+    lab.cores[leader].diskMeasured(roomBytes: 100 * step, isTight: false)
+    #expect(!lab.cores[leader].isHistoryShort)
+}
+
 @Test func `a follower whose state database is far behind takes no entries until it has caught up`() {
     var (lab, leader) = smallLab()
     let slow = (leader + 1) % 3

@@ -25,6 +25,10 @@ extension ReplicaCore {
     /// History gets half of what it shares with that room, so members on one disk leave room for each other.
     package mutating func diskMeasured(roomBytes: Int, isTight: Bool) {
         diskRoom.historyBytesMax = state.historySizes.bytes / 2 + roomBytes / 2
+        // The history is not short once the disk that forced its compaction has room again.
+        if diskRoom.isTight, !isTight, let last = diskRoom.compaction, last.target <= state.compactRevision {
+            diskRoom.compaction = nil
+        }
         diskRoom.isTight = isTight
     }
 
