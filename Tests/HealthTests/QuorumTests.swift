@@ -1,4 +1,4 @@
-// What a survey of the masters says about their quorum.
+// The quorum that follows from a survey of the masters.
 import API
 import Health
 import Testing

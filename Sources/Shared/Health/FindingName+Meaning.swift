@@ -1,4 +1,4 @@
-// What each finding means, in one line for operators. `make flags` writes docs/reference/findings.md from these lines.
+// Explains each finding to operators in one line. `make flags` writes docs/reference/findings.md from these lines.
 
 extension FindingName {
     package var meaning: String {

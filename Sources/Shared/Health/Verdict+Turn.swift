@@ -1,4 +1,4 @@
-// What planned work changes in a verdict. No I/O.
+// Adjusts a verdict for planned work. No I/O.
 import API
 import Turns
 

@@ -8,7 +8,7 @@ import Synchronization
 struct RoleIndex: Sendable {
     static let resources: [GroupVersionResource] = [.clusterRoles, .roles, .clusterRoleBindings, .roleBindings]
 
-    /// What one binding gives to a user.
+    /// The rights that one binding gives to a user.
     struct Grant {
         /// The rules of the bound role, or the message that it does not exist.
         let rules: Result<[PolicyRule], MissingRole>

@@ -91,7 +91,7 @@ struct NamespaceRules {
     }
 
     /// A firewall with only the rules that these pods need, renumbered. Rules are listed under both a pod's ID and its
-    /// address, because workers of earlier releases look them up by address.
+    /// address, because a worker that has just started does not know all its pods.
     private func firewall(_ pods: [Int]) -> PodFirewall {
         let used = Set(pods.flatMap { (allowed[$0].ingress ?? []) + (allowed[$0].egress ?? []) }).sorted()
         let newIndexes = Dictionary(uniqueKeysWithValues: zip(used, used.indices))
