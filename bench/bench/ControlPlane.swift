@@ -1,4 +1,4 @@
-// Three masters of Tern, or kube-apiserver over three members of etcd, started on addresses of the loopback device with
+// Three masters of Tern, or three kube-apiservers over three members of etcd, on addresses of the loopback device with
 // data on disk. No request goes to a port before the kernel shows that the started process listens on it.
 import Glibc
 import NIOCore
@@ -89,7 +89,7 @@ final class ControlPlane {
     /// `programs`: a folder with kube-apiserver, and with etcd unless that is on the path.
     func startUpstream(_ programs: String) throws {
         let etcd: String = Files.exists("\(programs)/etcd") ? "\(programs)/etcd" : "etcd"
-        peer = try PeerVersions(server: "\(programs)/kube-apiserver", etcd: etcd, scratch: folder)
+        peer = try PeerVersions(server: "\(programs)/kube-apiserver", count: hosts.count, etcd: etcd, scratch: folder)
         let (port, storePort, peerPort) = (try Process.freePort(), try Process.freePort(), try Process.freePort())
         let cluster = hosts.enumerated().map { "e\($0 + 1)=http://\($1):\(peerPort)" }.joined(separator: ",")
         for (index, host) in hosts.enumerated() {
@@ -103,23 +103,25 @@ final class ControlPlane {
                 ])
         }
         try certify("ca", "/CN=bench", [])
-        try certify("server", "/CN=kube-apiserver", signed + ["-addext", "subjectAltName=IP:\(hosts[0])"])
+        let names: String = hosts.map { "IP:\($0)" }.joined(separator: ",")
+        try certify("server", "/CN=kube-apiserver", signed + ["-addext", "subjectAltName=\(names)"])
         try waitUntilListening()
         // kube-apiserver asks once, at its start, what this version of etcd can do: the members need their leader.
         usleep(2_000_000)
         let pki = "\(folder)/pki"
-        endpoints = [Endpoint(host: hosts[0], port: port)]
-        try add(
-            "kube-apiserver", endpoints[0],
-            [
-                "\(programs)/kube-apiserver", "--bind-address=\(hosts[0])", "--advertise-address=\(hosts[0])",
-                "--secure-port=\(port)", "--endpoint-reconciler-type=none", "--tls-cert-file=\(pki)/server.crt",
-                "--tls-private-key-file=\(pki)/server.key", "--client-ca-file=\(pki)/ca.crt",
-                "--authorization-mode=Node,RBAC", "--service-account-issuer=https://kubernetes.default.svc",
-                "--service-account-key-file=\(pki)/server.key", "--service-account-signing-key-file=\(pki)/server.key",
-                "--service-cluster-ip-range=10.96.0.0/16",
-                "--etcd-servers=" + hosts.map { "http://\($0):\(storePort)" }.joined(separator: ",")
-            ])
+        let shared: [String] = [
+            "--secure-port=\(port)", "--endpoint-reconciler-type=none", "--tls-cert-file=\(pki)/server.crt",
+            "--tls-private-key-file=\(pki)/server.key", "--client-ca-file=\(pki)/ca.crt",
+            "--authorization-mode=Node,RBAC", "--service-account-issuer=https://kubernetes.default.svc",
+            "--service-account-key-file=\(pki)/server.key", "--service-account-signing-key-file=\(pki)/server.key",
+            "--service-cluster-ip-range=10.96.0.0/16",
+            "--etcd-servers=" + hosts.map { "http://\($0):\(storePort)" }.joined(separator: ",")
+        ]
+        endpoints = hosts.map { Endpoint(host: $0, port: port) }
+        for (index, place) in endpoints.enumerated() {
+            let own: [String] = ["--bind-address=\(place.host)", "--advertise-address=\(place.host)"]
+            try add("kube-apiserver-\(index + 1)", place, ["\(programs)/kube-apiserver"] + own + shared)
+        }
         try waitUntilListening()
     }
 

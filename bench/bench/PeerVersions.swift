@@ -6,6 +6,7 @@ struct PeerVersions: Equatable, CustomStringConvertible {
     /// The label of the peer's rows.
     static let system: String = "kube-apiserver"
     static let unknown: String = "-"
+    /// The version and the number of servers. A stored row without a number was measured on one.
     var server: String = PeerVersions.unknown
     var etcd: String = PeerVersions.unknown
 
@@ -23,8 +24,8 @@ struct PeerVersions: Equatable, CustomStringConvertible {
 }
 
 extension PeerVersions {
-    /// Asks the programs. `scratch`: a folder for their output.
-    init(server: String, etcd: String, scratch: String) throws {
+    /// Asks the programs. `count`: how many kube-apiservers run. `scratch`: a folder for the programs' output.
+    init(server: String, count: Int, etcd: String, scratch: String) throws {
         func version(of program: String) throws -> String {
             let file: String = "\(scratch)/version"
             try Files.writeInPlace([], to: file)
@@ -32,6 +33,6 @@ extension PeerVersions {
             let line: Substring = try Files.text(file).prefix { $0 != "\n" }
             return line.split(separator: " ").last.map(String.init) ?? Self.unknown
         }
-        self.init(server: try version(of: server), etcd: try version(of: etcd))
+        self.init(server: try version(of: server) + " (\(count) servers)", etcd: try version(of: etcd))
     }
 }
