@@ -6,8 +6,8 @@ import Synchronization
 
 /// Caches of volumes, claims and classes.
 package final class StorageCaches: Sendable {
-    /// Indexed by `class:CLASS`, by `node:NAME` if it is a provisioned directory and, from the `claimRef`, by
-    /// `claim:NAMESPACE/NAME`.
+    /// Indexed by `node:NAME` if it is a provisioned directory and, from the `claimRef`, by `claim:NAMESPACE/NAME`.
+    /// A volume without a `claimRef` is under `free:CLASS`.
     let volumes: IndexedCache<JSON>
     /// Indexed by `ns:NAMESPACE` and, unless the claim is Bound, by `unbound:CLASS`. Those whose data is lost are
     /// under `lost`.
@@ -25,7 +25,7 @@ package final class StorageCaches: Sendable {
         volumes = .wholeObjects(registry, InformerScope(.persistentVolumes)) { volume in
             let reference = volume["spec", "claimRef"]
             let owner = "\(reference?["namespace"]?.string ?? "")/\(reference?["name"]?.string ?? "")"
-            return ["class:\(volume.storageClassName)", "claim:\(owner)"]
+            return [reference == nil ? "free:\(volume.storageClassName)" : "claim:\(owner)"]
                 + (volume.annotations[LocalStorage.node].map { ["node:\($0)"] } ?? [])
         }
         claims = .wholeObjects(registry, InformerScope(.persistentVolumeClaims)) { claim in

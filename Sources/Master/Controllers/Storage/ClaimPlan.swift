@@ -11,7 +11,7 @@ struct ClaimInputs {
     var namedVolume: JSON?
     /// The volumes whose `claimRef` names the claim.
     var reservedVolumes: [JSON]
-    /// Volumes of the claim's class.
+    /// The volumes of the claim's class that have no `claimRef`.
     var candidates: [JSON]
     var storageClass: JSON?
     /// The name of the cluster's default class.
@@ -19,7 +19,7 @@ struct ClaimInputs {
     /// The node that the scheduler chose for the claim's first pod.
     var node: NodeView?
     /// The ready, schedulable nodes. A local volume is created on one of them if the scheduler has not selected a node.
-    var nodes: [NodeView]
+    var nodes: () -> [NodeView]
 }
 
 enum ClaimPlan {

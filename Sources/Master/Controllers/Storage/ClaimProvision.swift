@@ -76,7 +76,7 @@ enum ClaimProvision {
         }
         // `inputs.node` is the node that the scheduler selected, if any. `inputs.nodes` are all ready, schedulable
         // nodes.
-        guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes.filter { !$0.isStock }) else {
+        guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes().filter { !$0.isStock }) else {
             return failure(claim, "no node can hold the volume")
         }
         let volume = volume(for: claim, storageClass, on: node)

@@ -43,12 +43,12 @@ struct StorageLoops: ControllerArea {
         let storage = caches.storage
         let className = claim.storageClassName
         let selectedNode = claim.annotations[LocalStorage.selectedNode].flatMap { caches.nodes.get($0) }
-        let schedulableNodes = caches.nodes.all.filter { $0.conditions["Ready"]?.status == "True" && !$0.unschedulable }
         return ClaimInputs(
             claim: claim, namedVolume: claim["spec", "volumeName"]?.string.flatMap { storage.volumes.get($0) },
             reservedVolumes: storage.volumes.values("claim:\(claim.namespace)/\(claim.name)"),
-            candidates: storage.volumes.values("class:\(className)"), storageClass: storage.classes.get(className),
-            defaultClass: storage.defaultClass, node: selectedNode, nodes: schedulableNodes)
+            candidates: storage.volumes.values("free:\(className)"), storageClass: storage.classes.get(className),
+            defaultClass: storage.defaultClass, node: selectedNode,
+            nodes: { caches.nodes.all { $0.conditions["Ready"]?.status == "True" && !$0.unschedulable } })
     }
 
     /// Returns the claim that the volume is bound to, or nil if there is none. A claim that is not in the cache is read
