@@ -1,5 +1,6 @@
 import API
 import Controllers
+import Raft
 import Testing
 
 private func object(
@@ -200,6 +201,27 @@ struct NamespaceTests {
         let updated = changes.updated(.clusterRoles)
         #expect(updated?["rules"] == [rule])
         #expect(ClusterRoleAggregation.changes(updated ?? .null, all: [other, part]) == [])
+    }
+
+    @Test(arguments: 1...4) func `only a role on which it depends changes an aggregated role`(_ seed: UInt64) {
+        var dice = SeededGenerator(seed: seed)
+        func roll(_ count: Int) -> Int { Int.random(in: 0..<count, using: &dice) }
+        var role: JSON = [
+            "metadata": ["name": "view"], "aggregationRule": ["clusterRoleSelectors": [["matchLabels": ["to": "t0"]]]]
+        ]
+        var parts: [String: JSON] = [:]
+        for step in 0..<300 {
+            let name = "r\(roll(5))"
+            let metadata: JSON = ["name": .string(name), "labels": ["to": .string("t\(roll(3))")]]
+            let part: JSON = ["metadata": metadata, "rules": [["verbs": [.string("v\(step)")]]]]
+            let old: JSON? = parts[name]
+            parts[name] = roll(4) == 0 ? Optional<JSON>.none : part
+            let versions: [JSON] = [old, parts[name]].compactMap { $0 }
+            let isQueued = versions.contains { ClusterRoleAggregation.depends(role, on: $0) }
+            let updated = ClusterRoleAggregation.changes(role, all: Array(parts.values)).updated(.clusterRoles)
+            #expect(isQueued == (updated != nil), "step \(step)")
+            role = updated ?? role
+        }
     }
 }
 

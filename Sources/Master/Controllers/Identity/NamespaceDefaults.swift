@@ -45,6 +45,12 @@ package enum RootCAPublisher {
 /// Computes the rules of aggregated ClusterRoles, such as `admin`, `edit` and `view`, from the roles that they select
 /// by label.
 package enum ClusterRoleAggregation {
+    /// Whether the rules of an aggregated role depend on `other`.
+    package static func depends(_ role: JSON, on other: JSON) -> Bool {
+        let selectors: [JSON] = role["aggregationRule", "clusterRoleSelectors"]?.elements ?? []
+        return role.name == other.name || selectors.contains { MatchSelector($0).matches(other.labels) }
+    }
+
     package static func changes(_ role: JSON, all: [JSON]) -> [Change] {
         let selectors = (role["aggregationRule", "clusterRoleSelectors"]?.elements ?? []).map { MatchSelector($0) }
         guard !selectors.isEmpty else { return [] }

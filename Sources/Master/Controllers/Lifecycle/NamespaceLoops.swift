@@ -60,7 +60,9 @@ struct NamespaceLoops: ControllerArea {
         let caches = setup.caches
         return Loop("clusterrole-aggregation-controller", setup, width: 1, seed: { caches.clusterRoles.keys }) {
             key, leader in
-            guard let role = caches.clusterRoles.get(key) else { return ReconcileResult() }
+            guard let role = caches.clusterRoles.get(key), role["aggregationRule"] != nil else {
+                return ReconcileResult()
+            }
             return await leader.perform(ClusterRoleAggregation.changes(role, all: caches.clusterRoles.all))
         }
     }
@@ -102,8 +104,12 @@ struct NamespaceLoops: ControllerArea {
         caches.rootCAs.onChange { [rootCAs] _, old, new in
             if let map = new ?? old { rootCAs.enqueue(map.namespace) }
         }
-        caches.clusterRoles.onChange { [caches, clusterRoles] _, _, _ in
-            for role in caches.clusterRoles.all where role["aggregationRule"] != nil { clusterRoles.enqueue(role.name) }
+        caches.clusterRoles.onChange { [caches, clusterRoles] _, old, new in
+            let versions: [JSON] = [old, new].compactMap { $0 }
+            for role in caches.clusterRoles.values(Caches.aggregatedRoles)
+            where versions.contains(where: { ClusterRoleAggregation.depends(role, on: $0) }) {
+                clusterRoles.enqueue(role.name)
+            }
         }
         caches.bootstrapTokens.onChange { [tokens] key, _, new in
             if new != nil { tokens.enqueue(key) }

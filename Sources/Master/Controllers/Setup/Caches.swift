@@ -9,6 +9,8 @@ package final class Caches: Sendable {
     static let rootCAName = "kube-root-ca.crt"
     /// The signer name of the ClusterTrustBundles that contain the API server's CA.
     static let servingSigner = "kubernetes.io/kube-apiserver-serving"
+    /// The index entry of the ClusterRoles that have an `aggregationRule`.
+    static let aggregatedRoles: String = "aggregated"
 
     /// The client that fills the caches.
     let client: any ObjectClient
@@ -87,7 +89,9 @@ package final class Caches: Sendable {
         rootCAs = .wholeObjects(registry, InformerScope(.configMaps, fieldSelector: "metadata.name=\(Self.rootCAName)"))
         clusterInfo = .wholeObjects(
             registry, InformerScope(.configMaps, namespace: "kube-public", fieldSelector: "metadata.name=cluster-info"))
-        clusterRoles = .wholeObjects(registry, InformerScope(.clusterRoles))
+        clusterRoles = .wholeObjects(registry, InformerScope(.clusterRoles)) {
+            $0["aggregationRule"] == nil ? [] : [Caches.aggregatedRoles]
+        }
         signingRequests = .wholeObjects(registry, InformerScope(.certificateSigningRequests))
         servingBundles = .wholeObjects(
             registry, InformerScope(.clusterTrustBundles, fieldSelector: "spec.signerName=\(Self.servingSigner)"))
