@@ -126,6 +126,26 @@ struct PathBlameTests {
         #expect(verdict.findings.map { $0.remedy.contains("drain") } == [false])
     }
 
+    @Test(arguments: [(Reserve.processes, HealthLevel.failing), (.descriptors, .atRisk)])
+    mutating func `a node that starts no pods fails its applications if it lacks process IDs`(
+        reserve: Reserve, level: HealthLevel
+    ) {
+        scene.set(NodeTrial.podStart.rawValue, "True", on: "w1")
+        scene.fail(.reserves, on: "w1", [.low(reserve)])
+        #expect(verdict.level == level)
+    }
+
+    @Test(arguments: [MasterEvidence.Port.unreachable, .open, .closed])
+    mutating func `a master without a leader advises a restart only where the port is closed`(
+        port: MasterEvidence.Port
+    ) {
+        for master in ["m2", "m3"] { scene.kill(master) }
+        scene.setEverywhere("leader", .null)
+        scene.port = port
+        let remedies: [String] = verdict.findings.filter { $0.name == "master-down" }.map(\.remedy)
+        #expect(remedies.map { $0.contains("systemctl restart") } == [port == .closed, port == .closed])
+    }
+
     @Test mutating func `a full conntrack table, and no firewall, explains a failed path`() {
         scene.fail(.reserves, on: "w1", [.low(.connections)])
         scene.set(NodeTrial.dns.rawValue, "True", on: "w1")

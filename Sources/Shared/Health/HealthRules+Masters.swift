@@ -80,11 +80,15 @@ extension HealthRules {
         }
         // A master that has just died or started is heard too, which only time tells from a blocked or slow one.
         if isHeard(master.name), !isOneLook { return silence(ofRunning: master) }
+        let ifLost: String = "if its machine is lost: tern replace \(master.name)"
+        // An observer without a leader may be the one that is cut off, unless the other machine refuses it.
+        let isCertain: Bool = hasLeader || isOneLook || master.port == .closed
         return Symptom(
             .masterDown, master.name, "\(master.host) does not answer",
-            remedy: remedies.bringBack(
-                .master, name: master.name, address: master.host,
-                ifLost: "if its machine is lost: tern replace \(master.name)"),
+            remedy: isCertain
+                ? remedies.bringBack(.master, name: master.name, address: master.host, ifLost: ifLost)
+                : remedies.open(Self.peerPort, of: master.name, to: "the other masters")
+                    + (remedies.isDevelopment ? "" : "; start its machine if it is off; \(ifLost)"),
             patience: master.isVoter ? nil : FindingName.masterLearner.patience)
     }
 

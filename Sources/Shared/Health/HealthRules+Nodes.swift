@@ -118,11 +118,15 @@ extension HealthRules {
         // `unencryptedPairs` and `pulls` do.
         case .encryption, .pulls: return nil
         case .podStart:
-            return Symptom(
+            var symptom: Symptom = Symptom(
                 .nodeStartsNoPods, name, failure,
                 // A drain would also evict the pods that run, perhaps with nowhere to go.
                 remedy: "mend that on \(name), which then takes pods again; these pods wait there: "
                     + "kubectl get pods -A --field-selector spec.nodeName=\(name),status.phase=Pending")
+            // Without process IDs, the pods that run can start no process or thread either.
+            let lacksProcesses: Bool = node.failures(of: .reserves).contains { $0.reserve == .processes }
+            if lacksProcesses, !node.isVacant { symptom.level = .failing }
+            return symptom
         case .reserves:
             return Symptom(
                 .nodeReserveLow, name, failure, remedy: remedy(forLow: node.failures(of: trial), .worker, on: name))
