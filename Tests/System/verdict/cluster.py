@@ -47,12 +47,12 @@ def hide_mounts() -> None:
     run("mount", "--make-rslave", "/")
 
 
-def answer(query: bytes) -> bytes:
-    """Gives every name one IPv4 address, for no time. Raises ValueError for a query without a name."""
+def answer(query: bytes, fails: bool) -> bytes:
+    """Gives every name one IPv4 address, for no time, or SERVFAIL. Raises ValueError for a query without a name."""
     end = query.index(0, 12) + 5
-    is_address = query[end - 4:end - 2] == b"\0\1"
+    is_address = query[end - 4:end - 2] == b"\0\1" and not fails
     record = struct.pack(">HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(OUTSIDE_ADDRESS) if is_address else b""
-    return query[:2] + struct.pack(">5H", 0x8180, 1, is_address, 0, 0) + query[12:end] + record
+    return query[:2] + struct.pack(">5H", 0x8182 if fails else 0x8180, 1, is_address, 0, 0) + query[12:end] + record
 
 
 class Cluster(DevCluster):
@@ -63,6 +63,8 @@ class Cluster(DevCluster):
         self.copy_program()
         self.state.mkdir()
         self.ended = threading.Event()
+        # The name server answers SERVFAIL to these addresses.
+        self.refused_clients: set[str] = set()
         self.guard = subprocess.Popen(
             ["sh", "-c", GUARD, self.folder], stdin=subprocess.PIPE, cwd=self.folder, env=self.environment,
             start_new_session=True)
@@ -156,6 +158,6 @@ class Cluster(DevCluster):
                 while not self.ended.is_set():
                     with suppress(TimeoutError, ValueError):
                         query, client = server.recvfrom(1500)
-                        server.sendto(answer(query), client)
+                        server.sendto(answer(query, client[0] in self.refused_clients), client)
 
         threading.Thread(target=serve, daemon=True).start()

@@ -100,6 +100,18 @@ class Resource(Enum):
     EGRESS = ("drop the outside traffic of the pods on", WORKERS, False)
     ROUTING_RULE = ("route into a VPN all traffic of", WORKERS, False)
     LOCAL_PORTS = ("exhaust the local ports of", WORKERS, False)
+    SLOW_DISK = ("slow down the syncs of", MASTERS, False)
+    FORWARDED = ("drop the forwarded packets of", WORKERS, False)
+    MASQUERADING = ("end the masquerading of", WORKERS, False)
+    CONNECTIONS = ("drop most new connections of", WORKERS, False)
+    ADDRESS = ("change the address of", WORKERS, False)
+    POD_LINKS = ("take down the pods' links on", WORKERS, False)
+    POD_ADDRESSES = ("leak the pod addresses of", WORKERS, False)
+    RESOLVER = ("name a dead name server on", WORKERS, False)
+    UPSTREAM = ("answer SERVFAIL to", WORKERS, False)
+    RUNC = ("break the runc of", WORKERS, False)
+    PLUGINS = ("hide the CNI plugins of", WORKERS, False)
+    CORDON = ("cordon", WORKERS, False)
 
     def __init__(self, words: str, hosts: tuple[str, ...], is_reserve: bool) -> None:
         self.words, self.hosts, self.is_reserve = words, hosts, is_reserve
@@ -231,12 +243,12 @@ class Composer:
 
     @staticmethod
     def _rank(part: Part) -> int:
-        is_taint = isinstance(part, Break) and part.resource is Resource.SCHEDULING
+        is_taint = isinstance(part, Break) and part.resource in (Resource.SCHEDULING, Resource.CORDON)
         return -1 if is_taint else [Delete, Admit, Wipe, Break, Drop].index(type(part))
 
     def _part(self) -> Part:
         makers: list[Callable[[], Part]] = [self._drop, self._break, self._wipe, self._delete, self._admit]
-        return self.chance.choices(makers, weights=[42, 28, 5, 10, 15])[0]()
+        return self.chance.choices(makers, weights=[42, 49, 5, 10, 15])[0]()
 
     def _among(self, group: Sequence[str]) -> list[str]:
         return [name for name in self.order if name in group]

@@ -11,10 +11,12 @@ import resource
 import shutil
 import signal
 import socket
+import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from enum import IntEnum
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from Tests.Support.Harness import Failure
@@ -37,6 +39,7 @@ class Effect(IntEnum):
 
 
 Strike = Iterator[Callable[[], Effect]]
+Context = AbstractContextManager[Callable[[], Effect]]
 
 
 def lasts(is_true: bool, otherwise: Effect = Effect.NONE) -> Effect:
@@ -188,24 +191,84 @@ def hung_runtime(cluster: Cluster, host: str) -> Strike:
 
 
 @contextmanager
-def taint(cluster: Cluster, host: str) -> Strike:
-    cluster.insist("PATCH", f"{NODES}/{host}", {"spec": {"taints": [{"key": "mistake", "effect": "NoSchedule"}]}})
+def node_spec(cluster: Cluster, host: str, field: str, value: object) -> Strike:
+    cluster.insist("PATCH", f"{NODES}/{host}", {"spec": {field: value}})
     try:
         yield lambda: Effect.LASTS
     finally:
-        cluster.insist("PATCH", f"{NODES}/{host}", {"spec": {"taints": None}})
+        cluster.insist("PATCH", f"{NODES}/{host}", {"spec": {field: None}})
 
 
 @contextmanager
-def no_way_out(cluster: Cluster, host: str, at: str, match: str) -> Strike:
-    """The machine `at` drops the packets."""
-    table = f"table ip out{host}"
-    rule = f"{match} ip daddr {{ {', '.join(OUTSIDE_SERVERS)} }} drop"
-    cluster.nft(at, f"{table} {{ chain out {{ type filter hook prerouting priority 0; {rule}; }}; }}")
+def firewall(cluster: Cluster, host: str, rule: str, *hooks: str) -> Strike:
+    table = f"table ip fault{os.urandom(3).hex()}"
+    chains = "".join(f"chain at{number} {{ type {hook}; {rule}; }}; " for number, hook in enumerate(hooks))
+    cluster.nft(host, f"{table} {{ {chains}}}")
     try:
         yield lambda: Effect.LASTS
     finally:
-        cluster.nft(at, f"delete {table}")
+        cluster.nft(host, f"delete {table}")
+
+
+def no_way_out(cluster: Cluster, at: str, source: str) -> Context:
+    """The machine `at` drops the packets."""
+    rule = f"ip saddr {source} ip daddr {{ {', '.join(OUTSIDE_SERVERS)} }} drop"
+    return firewall(cluster, at, rule, "filter hook prerouting priority 0")
+
+
+def covered(cluster: Cluster, host: str, path: str, source: str) -> Context:
+    """Only the host sees `source`, the words of `mount`, in place of the path."""
+    return changed(cluster, host, f"mount {source} {path}", f"umount --lazy {path}")
+
+
+def moved(cluster: Cluster, host: str) -> Context:
+    def move(old: str, new: str) -> str:
+        return (f"ip address del {old}/24 dev eth0; ip address add {new}/24 dev eth0; "
+                f"ip route replace default via {SWITCH_ADDRESS}")
+
+    other = str(IPv4Address(address(host)) + 100)
+    return changed(cluster, host, move(address(host), other), move(other, address(host)))
+
+
+@contextmanager
+def slow_disk(cluster: Cluster, host: str) -> Strike:
+    servers = [f"--attach={process}" for process, each in cluster.servers().items() if each == host]
+    calls = "fsync,fdatasync"
+    words = ["strace", "-qq", "-f", "-o", os.devnull, "-e", f"trace={calls}", "-e", f"inject={calls}:delay_enter=7s"]
+    with subprocess.Popen([*words, *servers]) as tracer:
+        try:
+            yield lambda: lasts(tracer.poll() is None)
+        finally:
+            tracer.terminate()
+
+
+@contextmanager
+def leaked_addresses(cluster: Cluster, host: str) -> Strike:
+    """The plugin host-local keeps a file for each address that it has given to a container."""
+    pod_range = IPv4Network(cluster.insist("GET", f"{NODES}/{host}")["spec"]["podCIDR"])
+    folder, leaked = cluster.state / host / "cni-addresses" / "tern", []
+    lease = f"{os.urandom(32).hex()}\r\neth0".encode()
+    for each in list(pod_range.hosts())[1:]:
+        with suppress(FileExistsError), (folder / str(each)).open("xb") as file:
+            leaked.append(folder / str(each))
+            file.write(lease)
+    try:
+        yield lambda: lasts(all(path.exists() for path in leaked), Effect.PASSED)
+    finally:
+        for path in leaked:
+            # The worker may have freed it, and given it to a pod.
+            with suppress(FileNotFoundError):
+                if path.read_bytes() == lease:
+                    path.unlink()
+
+
+@contextmanager
+def failing_upstream(cluster: Cluster, host: str) -> Strike:
+    cluster.refused_clients.add(address(host))
+    try:
+        yield lambda: Effect.LASTS
+    finally:
+        cluster.refused_clients.remove(address(host))
 
 
 @contextmanager
@@ -224,8 +287,11 @@ def no_local_ports(cluster: Cluster, host: str) -> Strike:
 
 VPN: str = """ip link add vpn0 type veth peer name vpn1; ip link set vpn0 up arp off; ip link set vpn1 up
 ip route add default dev vpn0 table 52; ip route add throw 10.89.0.0/24 table 52; ip rule add pref 5270 lookup 52"""
+# A pod may end meanwhile, and its link with it.
+POD_LINKS: str = """for link in $(ip -br link show type veth | grep -o '^veth[^@]*'); do
+ip link set $link {} || ! ip link show $link; done"""
 
-BREAKS: dict[Resource, Callable[[Cluster, str], AbstractContextManager[Callable[[], Effect]]]] = {
+BREAKS: dict[Resource, Callable[[Cluster, str], Context]] = {
     Resource.POWER: lambda cluster, host: stop(cluster, host, ["kill", "--power"], "start"),
     Resource.PROCESSOR: lambda cluster, host: stop(cluster, host, ["pause"], "resume"),
     Resource.DESCRIPTORS: no_descriptors,
@@ -236,17 +302,36 @@ BREAKS: dict[Resource, Callable[[Cluster, str], AbstractContextManager[Callable[
     Resource.POD_FOLDER: lambda cluster, host: changed(
         cluster, host, "mount -o remount,bind,ro /var/lib/kubelet", "mount -o remount,bind,rw /var/lib/kubelet"),
     # Open logs keep their own mount writable, so a second one covers it.
-    Resource.LOG_FOLDER: lambda cluster, host: changed(
-        cluster, host, "mount -o bind,ro /var/log/pods /var/log/pods", "umount --lazy /var/log/pods"),
+    Resource.LOG_FOLDER: lambda cluster, host: covered(cluster, host, "/var/log/pods", "-o bind,ro /var/log/pods"),
     Resource.RUNTIME: hung_runtime,
-    Resource.SCHEDULING: taint,
+    Resource.SCHEDULING: lambda cluster, host: node_spec(
+        cluster, host, "taints", [{"key": "mistake", "effect": "NoSchedule"}]),
+    Resource.CORDON: lambda cluster, host: node_spec(cluster, host, "unschedulable", True),
     Resource.DEFAULT_ROUTE: lambda cluster, host: changed(
         cluster, host, "ip route del default", f"ip route replace default via {SWITCH_ADDRESS}"),
-    Resource.GATEWAY: lambda cluster, host: no_way_out(cluster, host, OUTSIDE, f"ip saddr {address(host)}"),
-    Resource.EGRESS: lambda cluster, host: no_way_out(cluster, host, host, f"ip saddr {POD_RANGE}"),
+    Resource.GATEWAY: lambda cluster, host: no_way_out(cluster, OUTSIDE, address(host)),
+    Resource.EGRESS: lambda cluster, host: no_way_out(cluster, host, POD_RANGE),
     Resource.ROUTING_RULE: lambda cluster, host: changed(
         cluster, host, VPN, "ip rule del pref 5270; ip route flush table 52; ip link del vpn0"),
     Resource.LOCAL_PORTS: no_local_ports,
+    Resource.SLOW_DISK: slow_disk,
+    Resource.FORWARDED: lambda cluster, host: firewall(cluster, host, "drop", "filter hook forward priority 0"),
+    Resource.MASQUERADING: lambda cluster, host: firewall(
+        cluster, host, f"ip saddr {POD_RANGE} ip daddr {{ {', '.join(OUTSIDE_SERVERS)} }} snat to ip saddr",
+        "nat hook postrouting priority 10"),
+    # This stands for a full conntrack table, whose limit all namespaces share.
+    Resource.CONNECTIONS: lambda cluster, host: firewall(
+        cluster, host, "ct state new ct status & confirmed == 0 numgen random mod 10 < 9 drop",
+        "filter hook prerouting priority -190", "filter hook output priority -190"),
+    Resource.ADDRESS: moved,
+    Resource.POD_LINKS: lambda cluster, host: changed(cluster, host, POD_LINKS.format("down"), POD_LINKS.format("up")),
+    Resource.POD_ADDRESSES: leaked_addresses,
+    Resource.RESOLVER: lambda cluster, host: changed(
+        cluster, host, "echo nameserver 127.0.0.53 >/run/dead.conf; mount --bind /run/dead.conf /etc/resolv.conf",
+        "umount --lazy /etc/resolv.conf"),
+    Resource.UPSTREAM: failing_upstream,
+    Resource.RUNC: lambda cluster, host: covered(cluster, host, '"$(command -v runc)"', "--bind /bin/false"),
+    Resource.PLUGINS: lambda cluster, host: covered(cluster, host, "/opt/cni/bin", "-t tmpfs empty"),
 }
 
 
@@ -325,7 +410,7 @@ def admit(cluster: Cluster, part: Admit) -> Strike:
             each.close()
 
 
-def strike(cluster: Cluster, part: Part) -> AbstractContextManager[Callable[[], Effect]]:
+def strike(cluster: Cluster, part: Part) -> Context:
     match part:
         case Drop():
             return drop(cluster, part)
