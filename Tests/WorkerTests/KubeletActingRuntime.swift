@@ -78,7 +78,7 @@ final class ActingRuntime: ContainerRuntime {
         status.ips = state.withLock { $0.sandboxAddresses }
         return status
     }
-    func sandboxes() async throws(RuntimeError) -> [Sandbox] { state.withLock { $0.sandboxes } }
+    func sandboxes(labels: [String: String]) async throws(RuntimeError) -> [Sandbox] { state.withLock { $0.sandboxes } }
 
     func createContainer(
         _ config: ContainerConfig, sandboxID: String, sandbox: SandboxConfig
@@ -113,7 +113,7 @@ final class ActingRuntime: ContainerRuntime {
         try note("remove", id)
         state.withLock { $0.statuses[id] = nil }
     }
-    func containers() async throws(RuntimeError) -> [ContainerEntry] {
+    func containers(labels: [String: String]) async throws(RuntimeError) -> [ContainerEntry] {
         let (refusal, entries) = state.withLock { ($0.refused["containers"], $0.entries) }
         if let refusal { throw refusal }
         return entries

@@ -25,7 +25,7 @@ final class StillRuntime: ContainerRuntime {
     func stopSandbox(_ id: String) async throws(RuntimeError) { throw nothing() }
     func removeSandbox(_ id: String) async throws(RuntimeError) { throw nothing() }
     func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus { throw nothing() }
-    func sandboxes() async throws(RuntimeError) -> [Sandbox] {
+    func sandboxes(labels: [String: String]) async throws(RuntimeError) -> [Sandbox] {
         state.withLock { $0.whileListing }?()
         return []
     }
@@ -35,7 +35,9 @@ final class StillRuntime: ContainerRuntime {
     func startContainer(_ id: String) async throws(RuntimeError) { throw nothing() }
     func stopContainer(_ id: String, timeoutSeconds: Int64) async throws(RuntimeError) { throw nothing() }
     func removeContainer(_ id: String) async throws(RuntimeError) { throw nothing() }
-    func containers() async throws(RuntimeError) -> [ContainerEntry] { state.withLock { $0.containers } }
+    func containers(labels: [String: String]) async throws(RuntimeError) -> [ContainerEntry] {
+        state.withLock { $0.containers }
+    }
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus { throw nothing() }
     func containerStats() async throws(RuntimeError) -> [ContainerStats] { [] }
     func updateSandbox(

@@ -57,7 +57,8 @@ package protocol ContainerRuntime: Sendable {
     func stopSandbox(_ id: String) async throws(RuntimeError)
     func removeSandbox(_ id: String) async throws(RuntimeError)
     func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus
-    func sandboxes() async throws(RuntimeError) -> [Sandbox]
+    /// Lists the sandboxes that have all of these labels.
+    func sandboxes(labels: [String: String]) async throws(RuntimeError) -> [Sandbox]
     /// Returns the container's id.
     func createContainer(
         _ config: ContainerConfig, sandboxID: String, sandbox: SandboxConfig
@@ -67,7 +68,8 @@ package protocol ContainerRuntime: Sendable {
     /// Stops a container and returns once it has exited. It is killed after `timeoutSeconds`.
     func stopContainer(_ id: String, timeoutSeconds: Int64) async throws(RuntimeError)
     func removeContainer(_ id: String) async throws(RuntimeError)
-    func containers() async throws(RuntimeError) -> [ContainerEntry]
+    /// Lists the containers that have all of these labels.
+    func containers(labels: [String: String]) async throws(RuntimeError) -> [ContainerEntry]
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus
     func containerStats() async throws(RuntimeError) -> [ContainerStats]
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError)
@@ -123,4 +125,9 @@ package struct StreamOptions: Sendable, Equatable {
         self.stderr = stderr
         self.tty = tty
     }
+}
+
+extension ContainerRuntime {
+    package func sandboxes() async throws(RuntimeError) -> [Sandbox] { try await sandboxes(labels: [:]) }
+    package func containers() async throws(RuntimeError) -> [ContainerEntry] { try await containers(labels: [:]) }
 }

@@ -76,8 +76,11 @@ package struct RuntimeClient: ContainerRuntime {
         return status
     }
 
-    package func sandboxes() async throws(RuntimeError) -> [Sandbox] {
-        let response: RepeatedMessage<Sandbox> = try decode(try await unary("ListPodSandbox"))
+    package func sandboxes(labels: [String: String]) async throws(RuntimeError) -> [Sandbox] {
+        let bytes: [UInt8] = try await unary("ListPodSandbox") { request in
+            if !labels.isEmpty { request.message(1) { $0.stringMap(3, labels) } }
+        }
+        let response: RepeatedMessage<Sandbox> = try decode(bytes)
         return response.values
     }
 
@@ -110,8 +113,11 @@ package struct RuntimeClient: ContainerRuntime {
         }
     }
 
-    package func containers() async throws(RuntimeError) -> [ContainerEntry] {
-        let response: RepeatedMessage<ContainerEntry> = try decode(try await unary("ListContainers"))
+    package func containers(labels: [String: String]) async throws(RuntimeError) -> [ContainerEntry] {
+        let bytes: [UInt8] = try await unary("ListContainers") { request in
+            if !labels.isEmpty { request.message(1) { $0.stringMap(4, labels) } }
+        }
+        let response: RepeatedMessage<ContainerEntry> = try decode(bytes)
         return response.values
     }
 

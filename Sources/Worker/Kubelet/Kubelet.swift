@@ -149,7 +149,7 @@ package final class Kubelet: Sendable {
             }
             group.addTask { [loop, events, executor] in
                 await events.run { notice in
-                    executor.pace.withLock { $0.note(notice, now: Clock.steady()) }
+                    executor.pace.withLock { $0.note(notice, now: Clock.steady(), pod: executor.observer.pod) }
                     loop.requestPoll()
                 }
             }

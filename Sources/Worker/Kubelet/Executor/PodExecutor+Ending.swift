@@ -147,7 +147,7 @@ extension PodExecutor {
     }
 
     private func sandboxIDs(_ uid: String) async throws(RuntimeError) -> [String] {
-        try await runtime.sandboxes()
+        try await runtime.sandboxes(labels: [PodLabels.podUID: uid])
             .filter { $0.metadata.uid == uid && $0.annotations[PodLabels.node] == configuration.nodeName }.map(\.id)
     }
 

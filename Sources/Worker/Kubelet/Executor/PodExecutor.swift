@@ -193,7 +193,8 @@ package final class PodExecutor: Sendable {
     /// Returns the runtime's pods, which are those of the last poll while `pace` allows that. Only one poll may run at a
     /// time.
     func poll() async throws(RuntimeError) -> [String: ObservedPod] {
-        if pace.withLock({ $0.mustAsk(now: Clock.steady()) }) { try await askRuntime() }
+        let began: Nanoseconds = Clock.steady()
+        if let scope = pace.withLock({ $0.beginPoll(now: began) }) { try await askRuntime(about: scope, began: began) }
         return observer.pods.mapValues { observed in
             var pod = observed
             pod.hasLostAddress = pod.ips.contains(where: configuration.isAddressLost)
@@ -202,27 +203,26 @@ package final class PodExecutor: Sendable {
     }
 
     /// Lets the probes and the metrics know how long the runtime takes, also if it does not answer.
-    private func askRuntime() async throws(RuntimeError) {
-        let began: Nanoseconds = Clock.steady()
+    private func askRuntime(about scope: PollPace.Scope, began: Nanoseconds) async throws(RuntimeError) {
         prober.stalls.pollStarted(now: began)
-        pace.withLock { $0.recordAnswer(toPollOf: nil) }
         defer {
             prober.stalls.pollEnded(now: Clock.steady())
             operationMetrics.recordPoll(since: began)
         }
-        try await observer.poll()
-        pace.withLock { $0.recordAnswer(toPollOf: began) }
+        try await observer.poll(scope)
+        let pods: [String: ObservedPod] = observer.pods
+        pace.withLock { $0.recordAnswer(to: scope, began: began) { pods[$0] != nil } }
     }
 
     /// Performs one action and returns its outcome.
     package func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         let startTime = StepStartTime()
-        pace.withLock { $0.beginAction() }
+        pace.withLock { $0.beginAction(of: context.spec.uid) }
         let isEnding: Bool? = Self.endsContainers(action)
         if let isEnding { await freezer.beginStep(of: context.spec.uid, isEnding: isEnding) }
         let outcome = await perform(action, context)
         if isEnding != nil { freezer.endStep(of: context.spec.uid) }
-        pace.withLock { $0.end(action, now: Clock.steady()) }
+        pace.withLock { $0.end(action, of: context.spec.uid, now: Clock.steady()) }
         steps.record(outcome, context, startTime)
         noteForTrials(outcome, context)
         operationMetrics.recordAction(action, since: startTime.steady)

@@ -31,9 +31,37 @@ final class RuntimeObserver: Sendable {
     /// All of this node's sandboxes and containers at the last successful poll, by pod uid.
     var pods: [String: ObservedPod] { cache.withLock { $0.pods } }
 
-    func poll() async throws(RuntimeError) {
-        let sandboxes = try await runtime.sandboxes().filter { $0.annotations[PodLabels.node] == nodeName }
-        let containers = try await runtime.containers().filter { $0.annotations[PodLabels.node] == nodeName }
+    /// The UID of the pod that had this container or sandbox at the last successful poll.
+    func pod(having id: String) -> String? {
+        pods.first { _, pod in pod.sandboxes.contains { $0.id == id } || pod.containers.contains { $0.status.id == id }
+        }?.key
+    }
+
+    func poll(_ scope: PollPace.Scope) async throws(RuntimeError) {
+        if case .pods(let uids) = scope {
+            for uid in uids {
+                let pod: ObservedPod? = try await list(labels: [PodLabels.podUID: uid])[uid]
+                cache.withLock { $0.pods[uid] = pod }
+            }
+            return
+        }
+        let pods: [String: ObservedPod] = try await list(labels: [:])
+        let containerIDs: Set<String> = Set(pods.values.flatMap { $0.containers.map(\.status.id) })
+        let sandboxIDs: Set<String> = Set(pods.values.flatMap { $0.sandboxes.map(\.id) })
+        cache.withLock { cache in
+            cache.containers = cache.containers.filter { containerIDs.contains($0.key) }
+            cache.addresses = cache.addresses.filter { sandboxIDs.contains($0.key) }
+            cache.pods = pods
+        }
+    }
+
+    private func list(labels: [String: String]) async throws(RuntimeError) -> [String: ObservedPod] {
+        let sandboxes = try await runtime.sandboxes(labels: labels).filter {
+            $0.annotations[PodLabels.node] == nodeName
+        }
+        let containers = try await runtime.containers(labels: labels).filter {
+            $0.annotations[PodLabels.node] == nodeName
+        }
         var pods: [String: ObservedPod] = [:]
         for sandbox in sandboxes { pods[sandbox.metadata.uid, default: ObservedPod()].sandboxes.append(sandbox) }
         for uid in pods.keys.sorted() {
@@ -46,12 +74,7 @@ final class RuntimeObserver: Sendable {
             guard let uid = entry.labels[PodLabels.podUID], let seen = try await cachedStatus(entry) else { continue }
             pods[uid, default: ObservedPod()].containers.append(seen)
         }
-        let (containerIDs, sandboxIDs) = (Set(containers.map(\.id)), Set(sandboxes.map(\.id)))
-        cache.withLock { cache in
-            cache.containers = cache.containers.filter { containerIDs.contains($0.key) }
-            cache.addresses = cache.addresses.filter { sandboxIDs.contains($0.key) }
-            cache.pods = pods
-        }
+        return pods
     }
 
     private func addresses(of id: String) async throws(RuntimeError) -> [String] {
