@@ -15,14 +15,14 @@ struct HealthyRuntime: ContainerRuntime {
     func stopSandbox(_ id: String) throws(RuntimeError) { throw refusal }
     func removeSandbox(_ id: String) throws(RuntimeError) { throw refusal }
     func sandboxStatus(_ id: String) throws(RuntimeError) -> SandboxStatus { throw refusal }
-    func sandboxes() throws(RuntimeError) -> [Sandbox] { throw refusal }
+    func sandboxes(labels: [String: String]) throws(RuntimeError) -> [Sandbox] { throw refusal }
     func createContainer(
         _ config: ContainerConfig, sandboxID: String, sandbox: SandboxConfig
     ) throws(RuntimeError) -> String { throw refusal }
     func startContainer(_ id: String) throws(RuntimeError) { throw refusal }
     func stopContainer(_ id: String, timeoutSeconds: Int64) throws(RuntimeError) { throw refusal }
     func removeContainer(_ id: String) throws(RuntimeError) { throw refusal }
-    func containers() throws(RuntimeError) -> [ContainerEntry] { throw refusal }
+    func containers(labels: [String: String]) throws(RuntimeError) -> [ContainerEntry] { throw refusal }
     func containerStatus(_ id: String) throws(RuntimeError) -> ContainerStatus { throw refusal }
     func containerStats() throws(RuntimeError) -> [ContainerStats] { throw refusal }
     func updateResources(_ id: String, _ resources: ContainerResources) throws(RuntimeError) { throw refusal }
