@@ -43,7 +43,10 @@ final class Controllers: Sendable {
 
     /// The statistics of each work queue, with the name of its controller.
     var statistics: [(name: String, queue: WorkQueueStatistics)] {
-        (loops + [garbageLoop]).map { ($0.name, $0.statistics) }
+        // A controller may have several queues.
+        Dictionary((loops + [garbageLoop]).map { ($0.name, $0.statistics) }, uniquingKeysWith: +).sorted {
+            $0.key < $1.key
+        }.map { ($0.key, $0.value) }
     }
 
     /// The names of the controllers that wait for a cache, by its resource.

@@ -24,6 +24,9 @@ package struct KeyQueue: Sendable {
     package var count: Int { queued.count }
     var runningCount: Int { running.count }
 
+    /// Whether the key's last attempt has failed.
+    func hasFailed(_ key: String) -> Bool { failures[key] != nil }
+
     /// Whether the key has failed so often in a row that its back-off is at the limit.
     func keepsFailing(_ key: String) -> Bool { failures[key, default: 0] > 11 }
 

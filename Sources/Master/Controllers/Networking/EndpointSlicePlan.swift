@@ -68,9 +68,9 @@ package enum EndpointSlicePlan {
             let portsJSON = JSON.array(ports.map(\.json))
             let slicesWithPorts = managedSlices.filter { samePorts($0["ports"], portsJSON) }
             handledUIDs.formUnion(slicesWithPorts.map(\.uid))
-            let endpoints = backends.map { endpoint($0, wanted, zones, hints) }.sorted { address($0) < address($1) }
-            changes += distribute(slicesWithPorts, endpoints) { existing, list in
-                slice(wanted.service, existing, family.rawValue, portsJSON, list, wanted.isHeadless, now)
+            changes += distribute(slicesWithPorts, backends) { existing, members in
+                let list: [JSON] = members.map { endpoint($0, wanted, zones, hints) }
+                return slice(wanted.service, existing, family.rawValue, portsJSON, list, wanted.isHeadless, now)
             }
         }
         return changes
@@ -87,8 +87,6 @@ package enum EndpointSlicePlan {
         }
         return canonical(old ?? []) == canonical(new)
     }
-
-    private static func address(_ endpoint: JSON) -> String { endpoint["addresses"]?[0]?.string ?? "" }
 
     private static func isReady(_ pod: PodView, _ wanted: ServiceEndpoints) -> Bool {
         wanted.publishesNotReady || (pod.isReady && !pod.isBeingDeleted)
@@ -113,7 +111,9 @@ package enum EndpointSlicePlan {
         let zone = zones[pod.nodeName]
         if let zone { endpoint["zone"] = .string(zone) }
         if let zoneHints { endpoint["hints"] = zoneHints[pod.uid] }
-        if ready && zoneHints == nil { endpoint["hints"] = hints(wanted.service, zone: zone, node: pod.nodeName) }
+        if ready && zoneHints == nil && wanted.hasTrafficDistribution {
+            endpoint["hints"] = hints(wanted.service, zone: zone, node: pod.nodeName)
+        }
         return endpoint
     }
 
@@ -129,17 +129,20 @@ package enum EndpointSlicePlan {
 
     /// Distributes the endpoints over the existing slices, and creates more slices if needed. One empty slice is kept
     /// if there are no endpoints. `make` builds a slice from an existing one (or nil) and its endpoints.
-    private static func distribute(_ slices: [JSON], _ endpoints: [JSON], _ make: (JSON?, [JSON]) -> JSON) -> [Change] {
-        var unplaced = Dictionary(endpoints.map { (identity($0), $0) }, uniquingKeysWith: { $1 })
+    private static func distribute(
+        _ slices: [JSON], _ endpoints: [ServiceBackend], _ make: (JSON?, [ServiceBackend]) -> JSON
+    ) -> [Change] {
+        var unplaced = Dictionary(
+            endpoints.lazy.map { (Identity(uid: $0.pod.uid, address: $0.address), $0) }, uniquingKeysWith: { $1 })
         var contents = slices.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map { slice in
             (
                 slice: slice,
                 endpoints: (slice["endpoints"]?.elements ?? []).compactMap {
-                    unplaced.removeValue(forKey: identity($0))
+                    unplaced.removeValue(forKey: identity(of: $0))
                 }
             )
         }
-        var queue = endpoints.filter { unplaced[identity($0)] != nil }[...]
+        var queue = unplaced.values.sorted { ($0.address, $0.pod.name) < ($1.address, $1.pod.name) }[...]
         for i in contents.indices where contents[i].endpoints.count < endpointsMax {
             let more = queue.prefix(endpointsMax - contents[i].endpoints.count)
             contents[i].endpoints += more
@@ -166,13 +169,18 @@ package enum EndpointSlicePlan {
     }
 
     /// The key by which an endpoint is recognized in an existing slice: its pod's UID and its address.
-    private static func identity(_ endpoint: JSON) -> String {
-        "\(endpoint["targetRef", "uid"]?.string ?? "") \(address(endpoint))"
+    private struct Identity: Hashable {
+        var uid: String
+        var address: String
+    }
+
+    private static func identity(of endpoint: JSON) -> Identity {
+        Identity(uid: endpoint["targetRef"]?["uid"]?.string ?? "", address: endpoint["addresses"]?[0]?.string ?? "")
     }
 
     private static func differs(_ old: JSON, _ new: JSON) -> Bool {
-        (old["endpoints"] ?? []).withoutEmptyFields != (new["endpoints"] ?? []).withoutEmptyFields
-            || old.labels != new.labels
+        let (before, after): (JSON, JSON) = (old["endpoints"] ?? [], new["endpoints"] ?? [])
+        return (before != after && before.withoutEmptyFields != after.withoutEmptyFields) || old.labels != new.labels
     }
 
     private static func slice(

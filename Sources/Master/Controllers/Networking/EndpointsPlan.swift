@@ -44,14 +44,21 @@ package enum EndpointsPlan {
 
     /// The order of subsets, addresses and ports does not count: Kubernetes' controller orders them by a hash, and what
     /// it wrote stays in an adopted cluster.
-    private static func areEquivalent(_ old: JSON?, _ new: JSON) -> Bool {
+    private static func areEquivalent(_ stored: JSON?, _ wanted: JSON) -> Bool {
         func unordered(_ subsets: JSON) -> Set<[Set<JSON>]> {
             Set(
                 subsets.elements.map { subset in
                     [subset["addresses"], subset["notReadyAddresses"], subset["ports"]].map { Set($0?.elements ?? []) }
                 })
         }
-        let (old, new): (JSON, JSON) = ((old ?? []).withoutEmptyFields, new.withoutEmptyFields)
+        func count(_ subsets: JSON, _ list: String) -> Int {
+            subsets.elements.reduce(0) { $0 + ($1[list]?.elements.count ?? 0) }
+        }
+        if stored == wanted { return true }
+        if ["addresses", "notReadyAddresses"].contains(where: { count(stored ?? [], $0) != count(wanted, $0) }) {
+            return false
+        }
+        let (old, new): (JSON, JSON) = ((stored ?? []).withoutEmptyFields, wanted.withoutEmptyFields)
         return old == new || unordered(old) == unordered(new)
     }
 
@@ -72,7 +79,7 @@ package enum EndpointsPlan {
     private static func subsets(_ wanted: ServiceEndpoints) -> (JSON, Bool) {
         let backends = wanted.backends.filter { wanted.publishesNotReady || !$0.pod.isBeingDeleted }
         // If there are too many addresses, the ready ones are kept first.
-        let kept = backends.sorted { ($0.pod.isReady ? 0 : 1, $0.pod.key) < ($1.pod.isReady ? 0 : 1, $1.pod.key) }
+        let kept = backends.sorted { ($0.pod.isReady ? 0 : 1, $0.pod.name) < ($1.pod.isReady ? 0 : 1, $1.pod.name) }
             .prefix(addressesMax)
         let groups = Dictionary(grouping: kept, by: \.ports)
         let ordered = groups.sorted { left, right in

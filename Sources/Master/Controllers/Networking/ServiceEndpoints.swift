@@ -35,6 +35,7 @@ struct ServiceEndpoints: Sendable {
     let service: JSON
     let publishesNotReady: Bool
     let isHeadless: Bool
+    let hasTrafficDistribution: Bool
     let backends: [ServiceBackend]
 
     /// The address families of a service, the primary one first.
@@ -53,15 +54,19 @@ struct ServiceEndpoints: Sendable {
         self.service = service
         publishesNotReady = service["spec", "publishNotReadyAddresses"]?.bool ?? false
         isHeadless = service["spec", "clusterIP"]?.string == "None"
+        hasTrafficDistribution = service["spec", "trafficDistribution"] != nil
         let isV6 = (family ?? Self.families(of: service)[0]) == .v6
         let ports = service["spec", "ports"]?.elements ?? []
+        // Replicas have the same ports, so those of the previous pod mostly serve the next one.
+        var last: (own: [ContainerPort], resolved: [EndpointPort])?
         backends = pods.compactMap { pod in
             guard selector.allSatisfy({ pod.labels[$0.key] == $0.value }), !pod.isFinished, !pod.nodeName.isEmpty,
-                let address = pod.addresses.first(where: { $0.contains(":") == isV6 })
+                let address = pod.addresses.first(where: { $0.utf8.contains(UInt8(ascii: ":")) == isV6 })
             else { return nil }
-            return ServiceBackend(
-                pod: pod, address: address,
-                ports: ports.compactMap { Self.resolve($0, pod) }.sorted(by: EndpointPort.isOrderedBefore))
+            if last?.own != pod.ports {
+                last = (pod.ports, ports.compactMap { Self.resolve($0, pod) }.sorted(by: EndpointPort.isOrderedBefore))
+            }
+            return ServiceBackend(pod: pod, address: address, ports: last?.resolved ?? [])
         }
     }
 

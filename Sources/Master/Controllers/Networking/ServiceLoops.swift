@@ -42,9 +42,9 @@ struct ServiceLoops: ControllerArea {
         return Loop("endpoint-slice-controller", setup, seed: { caches.services.keys }) { key, leader in
             let service = caches.services.get(key)
             let pods = service.map { Self.pods(of: $0, caches) } ?? []
-            let zones = Dictionary(
-                pods.compactMap { pod in caches.nodes.get(pod.nodeName)?.zone.map { (pod.nodeName, $0) } },
-                uniquingKeysWith: { $1 })
+            let zones: [String: String] = Set(pods.map(\.nodeName)).reduce(into: [:]) { zones, node in
+                zones[node] = caches.nodes.get(node)?.zone
+            }
             let slices = caches.endpointSlices.values("service:\(key)")
             let hints: ZoneHints? = service.map(ZoneHints.areWanted) == true ? ZoneHints(caches.nodes.all) : nil
             return await leader.perform(
@@ -81,13 +81,13 @@ struct ServiceLoops: ControllerArea {
         }
         caches.endpoints.onChange { [deletedServices, endpoints, endpointSliceMirrors] key, old, new in
             if let old, new == nil { deletedServices.withLock { $0.endpointsDeleted(old) } }
-            endpoints.enqueue(key)
+            endpoints.enqueue(key, forOutput: new, of: .endpoints)
             endpointSliceMirrors.enqueue(key)
         }
         caches.endpointSlices.onChange { [endpointSlices, endpointSliceMirrors] _, old, new in
             for slice in [old, new].compactMap({ $0 }) {
                 if let name = slice.labels[EndpointSlicePlan.serviceNameLabel] {
-                    endpointSlices.enqueue("\(slice.namespace)/\(name)")
+                    endpointSlices.enqueue("\(slice.namespace)/\(name)", forOutput: new, of: .endpointSlices)
                     endpointSliceMirrors.enqueue("\(slice.namespace)/\(name)")
                 }
             }
@@ -102,7 +102,7 @@ struct ServiceLoops: ControllerArea {
         }
         caches.pods.onChange { [caches, endpoints, endpointSlices] _, old, new in
             guard endpoints.isActive || endpointSlices.isActive, !Self.isIrrelevantUpdate(old, new) else { return }
-            for pod in [old, new].compactMap({ $0 }) {
+            for pod in [old, new].compactMap({ $0 }) where !pod.addresses.isEmpty {
                 // `maybeSelecting` is an index lookup by one label, so the full selector must still be checked.
                 for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)
                 where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) {

@@ -22,8 +22,16 @@ package final class Loop: Sendable {
         var timers: KeyTimers = KeyTimers()
         /// Queue metrics across all terms.
         var statistics = WorkQueueStatistics()
+        /// For the keys that are pending only because of `enqueue(_:forOutput:)`, the writes that were reported.
+        var outputs: [String: [ExpectedWrite]] = [:]
 
-        mutating func add(_ key: String) { if queue.add(key, at: MonotonicClock.nanoseconds) { statistics.adds += 1 } }
+        @discardableResult
+        mutating func add(_ key: String) -> Bool {
+            outputs[key] = nil
+            let isNew: Bool = queue.add(key, at: MonotonicClock.nanoseconds)
+            if isNew { statistics.adds += 1 }
+            return isNew
+        }
 
         mutating func take() -> String? {
             guard let key = queue.take(at: MonotonicClock.nanoseconds) else { return nil }
@@ -81,6 +89,20 @@ package final class Loop: Sendable {
         state.withLock { state in
             guard state.leader != nil else { return }
             state.add(key)
+            startWorkers(&state)
+        }
+    }
+
+    /// For a change of an object that the key's plan writes, and completes in one step. The key is not planned again if
+    /// the change is its own last write. `object` is nil after a deletion.
+    func enqueue(_ key: String, forOutput object: JSON?, of resource: GroupVersionResource) {
+        guard let revision = object.flatMap({ UInt64($0.resourceVersion) }) else { return enqueue(key) }
+        state.withLock { state in
+            guard state.leader != nil else { return }
+            let earlier: [ExpectedWrite]? = state.outputs[key]
+            if state.add(key) || earlier != nil {
+                state.outputs[key] = (earlier ?? []) + [.revision(resource, revision)]
+            }
             startWorkers(&state)
         }
     }
@@ -163,7 +185,13 @@ package final class Loop: Sendable {
         guard expectedWrites.allSatisfy({ caches.isMet($0) }) else {
             return finish(key, ReconcileResult(requeueAfter: 5), term)
         }
-        state.withLock { if $0.term == term { $0.expectations.clear(for: key) } }
+        let outputs: [ExpectedWrite]? = state.withLock { state in
+            guard state.term == term else { return nil }
+            state.expectations.clear(for: key)
+            let outputs: [ExpectedWrite]? = state.outputs.removeValue(forKey: key)
+            return state.queue.hasFailed(key) ? nil : outputs
+        }
+        if outputs?.allSatisfy(expectedWrites.contains) == true { return finish(key, ReconcileResult(), term) }
         let item: LoopMonitor.Item = LoopMonitor.Item(loop: name, key: key)
         let reads: StaleReads = StaleReads()
         let attempt: ReconcileResult? = await StaleReads.$current.withValue(reads) {

@@ -17,6 +17,16 @@ package struct WorkQueueStatistics: Sendable {
 
     package init() {}
 
+    static func + (left: WorkQueueStatistics, right: WorkQueueStatistics) -> WorkQueueStatistics {
+        var sum: WorkQueueStatistics = left
+        sum.depth += right.depth
+        sum.adds += right.adds
+        sum.buckets = zip(left.buckets, right.buckets).map(+)
+        sum.waits += right.waits
+        sum.waitedSeconds += right.waitedSeconds
+        return sum
+    }
+
     /// Records how long a key was in the queue.
     mutating func waited(_ nanoseconds: Int64) {
         let seconds = Double(nanoseconds) / 1e9

@@ -33,8 +33,9 @@ extension IndexedCache where Value == PodView {
         // The pods are indexed by each label. Scan those with the rarest required label, or else the whole namespace.
         let labels = requirements.filter { $0.operation == .in && $0.values.count == 1 }
         let entries = labels.map { "label:\(namespace)/\($0.key)=\($0.values[0])" }
-        return values(underShortestOf: entries.isEmpty ? ["ns:\(namespace)"] : entries)
-            .filter { selector.matches($0.labels) }
+        let candidates: [PodView] = values(underShortestOf: entries.isEmpty ? ["ns:\(namespace)"] : entries)
+        let isExact: Bool = requirements.count == labels.count && labels.count <= 1
+        return isExact ? candidates : candidates.filter { selector.matches($0.labels) }
     }
 
     /// The pods that `owner` controls, and the orphans that match its selector.

@@ -33,7 +33,9 @@ struct DisruptionLoops: ControllerArea {
     }
 
     func registerHandlers() {
-        caches.disruptionBudgets.onChange { [budgets] key, _, new in if new != nil { budgets.enqueue(key) } }
+        caches.disruptionBudgets.onChange { [budgets] key, _, new in
+            if new != nil { budgets.enqueue(key, forOutput: new, of: .podDisruptionBudgets) }
+        }
         caches.pods.onChange { [caches, budgets] _, old, new in
             if Self.isIrrelevantUpdate(old, new) { return }
             for pod in [old, new].compactMap({ $0 }) {
