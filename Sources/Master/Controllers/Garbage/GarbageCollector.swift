@@ -15,17 +15,17 @@ package final class GarbageCollector: Sendable {
     /// a wrapper around it at every access, so that each call is slower than the previous one.
     private struct Handlers {
         var enqueue: @Sendable (String) -> Void = { _ in }
-        var onDelete: @Sendable (_ namespace: String) -> Void = { _ in }
+        var onDelete: @Sendable (GroupVersionResource, _ namespace: String) -> Void = { _, _ in }
     }
 
     package init(_ client: any ObjectClient, _ served: ServedResources) {
         let (graph, handlers) = (Locked(OwnerGraph()), Locked(Handlers()))
         (self.graph, self.handlers) = (graph, handlers)
-        sources = OwnershipSources(client, served) { report in
+        sources = OwnershipSources(client, served) { report, resource in
             let current = handlers.withLock { $0 }
             switch report {
             case .change(.deleted(let key, _)), .unserved(let key, _):
-                if let slash = key.firstIndex(of: "/") { current.onDelete(String(key[..<slash])) }
+                if let slash = key.firstIndex(of: "/") { current.onDelete(resource, String(key[..<slash])) }
             case .change: break
             }
             for uid in Self.apply(report, graph) { current.enqueue(uid) }
@@ -43,7 +43,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Calls the handler for each object that is deleted from a namespace.
-    func onDelete(_ handler: @escaping @Sendable (_ namespace: String) -> Void) {
+    func onDelete(_ handler: @escaping @Sendable (GroupVersionResource, _ namespace: String) -> Void) {
         handlers.withLock { $0.onDelete = handler }
     }
 

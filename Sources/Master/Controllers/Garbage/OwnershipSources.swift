@@ -33,12 +33,12 @@ final class OwnershipSources: Sendable {
 
     private let client: any ObjectClient
     private let served: ServedResources
-    private let handler: @Sendable (Report) -> Void
+    private let handler: @Sendable (Report, GroupVersionResource) -> Void
     private let state = Mutex(State())
 
     init(
         _ client: any ObjectClient, _ served: ServedResources,
-        _ handler: @escaping @Sendable (Report) -> Void
+        _ handler: @escaping @Sendable (Report, GroupVersionResource) -> Void
     ) {
         self.client = client
         self.served = served
@@ -81,10 +81,10 @@ final class OwnershipSources: Sendable {
 
     /// Starts and stops informers to match the served resources. Returns the newly started ones.
     private func syncInformers() -> [Source] {
-        let wanted = served.oneVersionEach.filter {
+        let all = served.current()
+        let wanted = ServedResources.oneVersionEach(of: all).filter {
             $0.allows("list") && $0.allows("watch") && $0.resource.resource != "events"
         }
-        let all = served.current()
         let (started, obsolete) = state.withLock { state -> ([Source], [Source]) in
             if state.isStopped { return ([], []) }
             state.kinds = Dictionary(all.map { ($0.kind, $0) }, uniquingKeysWith: { first, _ in first })
@@ -107,7 +107,7 @@ final class OwnershipSources: Sendable {
         }
         for source in obsolete { retire(source) }
         for source in started {
-            source.informer.onChange { [handler] in handler(.change($0)) }
+            source.informer.onChange { [handler, resource = source.served.resource] in handler(.change($0), resource) }
             source.informer.start()
         }
         return started
@@ -125,7 +125,7 @@ final class OwnershipSources: Sendable {
     private func retire(_ source: Source) {
         source.informer.stop()
         for key in source.informer.keys {
-            if let object = source.informer.get(key) { handler(.unserved(key: key, object)) }
+            if let object = source.informer.get(key) { handler(.unserved(key: key, object), source.served.resource) }
         }
     }
 

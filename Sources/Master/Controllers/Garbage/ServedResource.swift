@@ -37,9 +37,11 @@ package struct ServedResources: Sendable {
     }
 
     /// The served resources with only one version of each, because all versions of a resource contain the same objects.
-    var oneVersionEach: [ServedResource] {
+    var oneVersionEach: [ServedResource] { Self.oneVersionEach(of: current()) }
+
+    static func oneVersionEach(of all: [ServedResource]) -> [ServedResource] {
         var seen: Set<String> = []
-        return current().filter { seen.insert($0.resource.groupResource).inserted }
+        return all.filter { seen.insert($0.resource.groupResource).inserted }
     }
 }
 

@@ -8,6 +8,8 @@ struct QuotaLoop: ControllerArea {
     /// The minimum time between two recounts of a quota, so that a burst of deletions causes only one recount.
     private static let pauseMilliseconds: Int64 = 250
     private static let periodMilliseconds: Int64 = 300_000
+    /// A list of so few pods costs less than the wait for the cache.
+    private static let listedPodsMax: Int = 32
     private let caches: Caches
     private let quotas: IndexedCache<JSON>
     /// Used only to learn of deletions, because it watches every kind.
@@ -15,15 +17,21 @@ struct QuotaLoop: ControllerArea {
     private let loop: Loop
 
     init(_ setup: ControllerSetup) {
-        caches = setup.caches
+        self.caches = setup.caches
         collector = setup.collector
         let quotas = setup.caches.quotas
         self.quotas = quotas
         let served = setup.options.served
         let lastRecountTimes = Locked<[String: Int64]>([:])
-        loop = Loop("resourcequota-controller", setup, seed: { quotas.keys }) { key, leader in
+        let (caches, charges) = (setup.caches, Locked<[String: PodCharges]>([:]))
+        let seed = { @Sendable () -> [String] in
+            charges.withLock { $0 = [:] }
+            return quotas.keys
+        }
+        loop = Loop("resourcequota-controller", setup, seed: seed) { key, leader in
             guard let cachedQuota = quotas.get(key) else {
                 lastRecountTimes.withLock { $0[key] = nil }
+                charges.withLock { $0[key] = nil }
                 return ReconcileResult()
             }
             let now = MonotonicClock.milliseconds
@@ -33,29 +41,65 @@ struct QuotaLoop: ControllerArea {
                 return remainingPause
             }
             if wait > 0 { return ReconcileResult(requeueAfter: wait) }
-            return await Self.recount(cachedQuota, served.current(), leader)
+            var known: PodCharges? = charges.withLock { $0.removeValue(forKey: key) }
+            let result: ReconcileResult = await Self.recount(cachedQuota, &known, served.current(), caches, leader)
+            charges.withLock { [known] in $0[key] = known }
+            return result
         }
     }
 
     /// Recounts a quota's usage. The quota is read before the objects are listed: an object that is created later
     /// changes the quota, so the update with the outdated count fails with a conflict.
     private static func recount(
-        _ cachedQuota: JSON, _ served: [ServedResource], _ leader: ActingLeader
+        _ cachedQuota: JSON, _ charges: inout PodCharges?, _ served: [ServedResource], _ caches: Caches,
+        _ leader: ActingLeader
     ) async -> ReconcileResult {
         do throws(StatusError) {
             let quota = try await leader.client.get(
                 .resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
             var objects: [GroupVersionResource: [JSON]] = [:]
+            let known: PodCharges? = charges.take()
             for resource in QuotaPlan.resources(quota, served) {
+                if resource == .pods {
+                    charges = try await podCharges(under: quota, known: known, caches, leader)
+                    objects[resource] = charges?.varying
+                    continue
+                }
                 let list = try await leader.client.list(resource, namespace: quota.namespace, ListOptions())
                 objects[resource] = list.items
             }
             let seconds = Double(leader.now()) / 1000
             var result = ReconcileResult(requeueAfter: nextRecount(objects[.pods] ?? [], now: seconds))
-            guard let changed = QuotaPlan.changes(quota, objects, now: seconds) else { return result }
+            guard let changed = QuotaPlan.changes(quota, objects, fixed: charges?.fixed ?? [:], now: seconds) else {
+                return result
+            }
             result.merge(await leader.perform([.updateStatus(.resourceQuotas, changed)]))
             return result
         } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
+    }
+
+    /// Reads the pods that the cache shows to have changed, or lists all if that is cheaper.
+    private static func podCharges(
+        under quota: JSON, known: PodCharges?, _ caches: Caches, _ leader: ActingLeader
+    ) async throws(StatusError) -> PodCharges {
+        let spec: JSON = quota["spec"] ?? [:]
+        if var charges = known, charges.spec == spec, charges.count > listedPodsMax {
+            await caches.gates.catchUp()
+            let pods: [PodView] = caches.pods.values("ns:\(quota.namespace)")
+            let names: [String] = charges.outdated(among: pods)
+            if names.count <= pods.count / 8 {
+                for name in names {
+                    charges.set(
+                        try await leader.client.find(.pods, namespace: quota.namespace, name: name), named: name)
+                }
+                return charges
+            }
+        }
+        var charges: PodCharges = PodCharges(spec: spec)
+        for pod in try await leader.client.list(.pods, namespace: quota.namespace, ListOptions()).items {
+            charges.set(pod, named: pod.name)
+        }
+        return charges
     }
 
     /// The milliseconds until the next recount. No event reports that a pod on a dead node has stopped counting.
@@ -71,26 +115,28 @@ struct QuotaLoop: ControllerArea {
             guard let new else { return }
             if old?["spec"] != new["spec"] || old?["status", "hard"] != new["status", "hard"] { loop.enqueue(key) }
         }
-        collector.onDelete { [self] namespace in enqueueQuotas(namespace) }
+        collector.onDelete { [self] resource, namespace in enqueueQuotas(of: resource, in: namespace) }
         caches.pods.onChange { [self] _, old, new in
             guard let old, let new else { return }
             // After a resize, the amounts in the status count too.
             if old.isFinished != new.isFinished || old.isBeingDeleted != new.isBeingDeleted || new.isEdited
                 || old.replacement != new.replacement
             {
-                enqueueQuotas(new.namespace)
+                enqueueQuotas(of: .pods, in: new.namespace)
             }
         }
         caches.storage.claims.onChange { [self] _, old, new in
-            if old != nil, let new { enqueueQuotas(new.namespace) }
+            if old != nil, let new { enqueueQuotas(of: .persistentVolumeClaims, in: new.namespace) }
         }
         caches.services.onChange { [self] _, old, new in
-            if let old, let new, old["spec"] != new["spec"] { enqueueQuotas(new.namespace) }
+            if let old, let new, old["spec"] != new["spec"] { enqueueQuotas(of: .services, in: new.namespace) }
         }
     }
 
-    private func enqueueQuotas(_ namespace: String) {
+    private func enqueueQuotas(of resource: GroupVersionResource, in namespace: String) {
         if namespace.isEmpty { return }
-        for quota in quotas.values("ns:\(namespace)") { loop.enqueue(quota.key) }
+        for quota in quotas.values("ns:\(namespace)") where QuotaPlan.counts(resource, for: quota) {
+            loop.enqueue(quota.key)
+        }
     }
 }

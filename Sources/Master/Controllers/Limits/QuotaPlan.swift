@@ -3,11 +3,13 @@
 
 import API
 
-enum QuotaPlan {
+package enum QuotaPlan {
     /// Returns the quota with a recounted status, or nil if the status is already correct. `objects` holds the
     /// namespace's objects by resource, and must have been listed after `quota` was read.
-    /// `now` is in seconds since 1970.
-    static func changes(_ quota: JSON, _ objects: [GroupVersionResource: [JSON]], now: Double) -> JSON? {
+    /// `fixed` is the usage of further objects. `now` is in seconds since 1970.
+    package static func changes(
+        _ quota: JSON, _ objects: [GroupVersionResource: [JSON]], fixed: [String: Quantity] = [:], now: Double
+    ) -> JSON? {
         let hard = quota["spec", "hard"] ?? [:]
         let scopes = QuotaScopes(quota["spec"])
         var used: [String: Quantity] = [:]
@@ -15,7 +17,8 @@ enum QuotaPlan {
             // A kind that is not served at the moment keeps its count, as in Kubernetes.
             let isUncounted =
                 member.key.hasPrefix("count/") && !objects.keys.contains { QuotaUsage.canUse(member.key, $0) }
-            used[member.key] = isUncounted ? Quantity(quota["status", "used", member.key]) ?? .zero : .zero
+            used[member.key] =
+                (isUncounted ? Quantity(quota["status", "used", member.key]) : fixed[member.key]) ?? .zero
         }
         for (resource, items) in objects {
             let counted: [JSON] = items.filter { scopes.matches($0, resource) }
@@ -60,14 +63,19 @@ enum QuotaPlan {
         }
     }
 
+    /// Whether objects of the resource can use something that the quota limits.
+    static func counts(_ resource: GroupVersionResource, for quota: JSON) -> Bool {
+        let versionless: GroupVersionResource = GroupVersionResource(resource.group, "", resource.resource)
+        return (quota["spec", "hard"]?.object ?? [:]).contains { QuotaUsage.canUse($0.key, versionless) }
+    }
+
     /// The resources that must be listed to count a quota.
     static func resources(_ quota: JSON, _ served: [ServedResource]) -> [GroupVersionResource] {
-        let names = (quota["spec", "hard"]?.object ?? [:]).map(\.key)
         var listedVersions: [GroupVersionResource: GroupVersionResource] = [:]
         for candidate in served where candidate.isNamespaced && candidate.allows("list") {
             // List only one version of each resource, because all versions contain the same objects.
             let versionless = GroupVersionResource(candidate.resource.group, "", candidate.resource.resource)
-            if listedVersions[versionless] == nil && names.contains(where: { QuotaUsage.canUse($0, versionless) }) {
+            if listedVersions[versionless] == nil && counts(versionless, for: quota) {
                 listedVersions[versionless] = candidate.resource
             }
         }

@@ -95,11 +95,9 @@ extension StorageLoops {
             guard let claim = storage.claims.get(name), claim.isBeingDeleted,
                 ProtectionPlan.claim(claim, pods: caches.pods.values("claim:\(name)")) != []
             else { return ReconcileResult() }
-            // List the pods from the API server before removing the finalizer, because the cache may lack a new pod.
-            do throws(StatusError) {
-                let podList = try await leader.client.list(.pods, namespace: claim.namespace, ListOptions())
-                return await leader.perform(ProtectionPlan.claim(claim, pods: podList.items.map { PodView($0) }))
-            } catch { return ReconcileResult.retryInOneSecond }
+            // The cache may lack a pod that was created just before the claim's deletion.
+            await caches.gates.catchUp()
+            return await leader.perform(ProtectionPlan.claim(claim, pods: caches.pods.values("claim:\(name)")))
         case "volume":
             guard let volume = storage.volumes.get(name), volume.isBeingDeleted else { return ReconcileResult() }
             do throws(StatusError) {
