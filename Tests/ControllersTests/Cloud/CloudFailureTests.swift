@@ -13,7 +13,7 @@ private struct FailingProvider: CloudProvider {
     }
 
     func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], taken: [String: [String]]
+        _ service: JSON, nodes: [String], choice: AddressChoice
     ) async throws(CloudError) -> [String]? {
         throw CloudError("down")
     }

@@ -3,6 +3,18 @@ import APIServer
 import Controllers
 import Testing
 
+extension StaticPoolProvider {
+    /// `taken` has the addresses of Services that share none, by `namespace/name`.
+    fileprivate func ensureLoadBalancer(
+        _ service: JSON, nodes: [String], taken: [String: [String]]
+    ) async throws(CloudError) -> [String]? {
+        var sharing = AddressSharing()
+        for (key, addresses) in taken { sharing.assign(addresses, to: key) }
+        return try await ensureLoadBalancer(
+            service, nodes: nodes, choice: sharing.choice(for: "default/\(service.name)"))
+    }
+}
+
 struct CloudTests {
     private func service(_ name: String, wish: String? = nil) -> JSON {
         var service: JSON = [
@@ -126,11 +138,16 @@ struct CloudTests {
     }
 
     @Test func `an address that was allocated counts as taken before the Service shows it`() {
-        let seen = ["default/a": ["192.0.2.1"], "default/b": [], "default/c": []]
-        let given = ["default/b": ["192.0.2.2"], "default/gone": ["192.0.2.3"]]
+        var (sharing, shown) = (AddressSharing(), service("a"))
+        shown["status"] = ["loadBalancer": ["ingress": [["ip": "192.0.2.1"]]]]
+        sharing.assign(["192.0.2.2"], to: "default/b")
+        sharing.assign(["192.0.2.3"], to: "default/gone")
+        sharing.set(shown, key: "default/a")
+        sharing.set(service("b"), key: "default/b")
+        sharing.set(.none, key: "default/gone")
         #expect(
-            CloudPlan.taken(seen: seen, given: given) == [
-                "default/a": ["192.0.2.1"], "default/b": ["192.0.2.2"], "default/c": []
+            ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(sharing.choice(for: "default/c").isBarred) == [
+                true, true, false
             ])
     }
 
@@ -150,7 +167,7 @@ struct CloudTests {
         try await cluster.until("the node is initialised") {
             try await cluster.client.get(.nodes, namespace: nil, name: "n1")["spec", "providerID"] == "static://n1"
         }
-        for name in ["z", "a"] {
+        func create(_ name: String) async throws {
             _ = try await cluster.make(
                 .services,
                 [
@@ -158,6 +175,7 @@ struct CloudTests {
                     "spec": ["type": "LoadBalancer", "ports": [["port": 80]], "selector": ["app": "x"]]
                 ])
         }
+        for name in ["z", "a"] { try await create(name) }
         let both = try await cluster.wait("both have an address") { () async throws -> Set<String>? in
             var found: Set<String> = []
             for name in ["z", "a"] {
@@ -169,7 +187,17 @@ struct CloudTests {
             return found
         }
         #expect(both == ["192.0.2.10", "192.0.2.11"])
+        try await create("waiting")
+        try await cluster.until("the third one gets no address") {
+            try await cluster.client.list(.events, namespace: "default", ListOptions()).items.contains {
+                $0["reason"] == "SyncLoadBalancerFailed"
+            }
+        }
         try await cluster.client.delete(.services, namespace: "default", name: "z", DeleteOptions())
+        try await cluster.until("it gets the released address") {
+            let services = try await cluster.client.list(.services, namespace: "default", ListOptions()).items
+            return Set(services.filter { $0.name != "z" }.flatMap(CloudPlan.addresses)) == both
+        }
         try await cluster.until("the service is gone") {
             try await cluster.client.list(.services, namespace: "default", ListOptions()).items.allSatisfy {
                 $0.name != "z"

@@ -19,9 +19,11 @@ struct SharedAddressTests {
     /// Whether `asking` gets the address that the Services `holders` have.
     private func gets(_ asking: JSON, from holders: [JSON]) async throws -> Bool {
         let provider = try #require(StaticPoolProvider(pool: ["192.0.2.1"]))
-        let taken = Dictionary(uniqueKeysWithValues: holders.map { ("default/\($0.name)", ["192.0.2.1"]) })
-        let barred = AddressSharing(holders + [asking]).barred(for: "default/\(asking.name)", among: taken)
-        do { return try await provider.ensureLoadBalancer(asking, nodes: [], taken: barred) == ["192.0.2.1"] } catch {
+        var sharing = AddressSharing()
+        for each in holders + [asking] { sharing.set(each, key: "default/\(each.name)") }
+        for each in holders { sharing.assign(["192.0.2.1"], to: "default/\(each.name)") }
+        let choice = sharing.choice(for: "default/\(asking.name)")
+        do { return try await provider.ensureLoadBalancer(asking, nodes: [], choice: choice) == ["192.0.2.1"] } catch {
             #expect(error.description == "address 192.0.2.1 is taken")
             return false
         }
@@ -50,11 +52,6 @@ struct SharedAddressTests {
         let younger = service("a", port: 53)
         #expect(try await gets(older, from: [older, younger]))
         #expect(try await !gets(younger, from: [older, younger]))
-        let (sharing, taken) = (
-            AddressSharing([older, younger]), ["default/a": ["192.0.2.1"], "default/z": ["192.0.2.1"]]
-        )
-        #expect(sharing.kept(by: "default/z", among: taken) == ["192.0.2.1"])
-        #expect(sharing.kept(by: "default/a", among: taken) == [])
     }
 
     @Test func `a stored Service with the annotation gets the condition in its place`() {

@@ -1,5 +1,5 @@
-// Decides which Services may have the same load balancer address. They agree on it with MetalLB's annotation, because
-// charts with one Service for TCP and one for UDP already set that. No I/O.
+// Knows which Services have each load balancer address, and decides which may share one. They agree on it with MetalLB's
+// annotation, because charts with one Service for TCP and one for UDP already set that. No I/O.
 import API
 
 package struct AddressSharing: Sendable {
@@ -31,35 +31,48 @@ package struct AddressSharing: Sendable {
 
     private static let annotations: [String] = ["metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip"]
 
-    /// Both are by `namespace/name`.
+    /// These three are by `namespace/name`.
     private var offers: [String: Offer] = [:]
     private var creationTimes: [String: Int64] = [:]
+    private var taken: [String: [String]] = [:]
+    /// The Services that have each address.
+    private var holders: [String: Set<String>] = [:]
 
-    package init(_ services: [JSON]) {
-        for service in services {
-            (offers[service.key], creationTimes[service.key]) = (Offer(service), service.createdAt)
-        }
+    package init() {}
+
+    var keys: [String] { Array(taken.keys) }
+
+    /// Takes the addresses from the Service's status. While that has none, it keeps those that it was assigned. `service`
+    /// is nil if there is none that may have a load balancer.
+    package mutating func set(_ service: JSON?, key: String) {
+        (offers[key], creationTimes[key]) = (service.flatMap(Offer.init), service?.createdAt)
+        guard let service else { return assign(nil, to: key) }
+        let seen: [String] = CloudPlan.addresses(of: service)
+        if !seen.isEmpty { assign(seen, to: key) }
     }
 
-    /// Returns `taken`, the addresses by Service, without those that the Service `key` may use too. If two Services
-    /// have one address and no longer fit, the older one keeps it.
-    package func barred(for key: String, among taken: [String: [String]]) -> [String: [String]] {
-        let held: [String] = taken[key] ?? []
-        var barred: [String: [String]] = taken
-        for (other, addresses) in taken where other != key {
-            if let offer = offers[key], offers[other].map(offer.fits) == true {
-                barred[other] = nil
-            } else if addresses.contains(where: held.contains), isOlder(key, than: other) {
-                barred[other] = addresses.filter { !held.contains($0) }
+    package mutating func assign(_ addresses: [String]?, to key: String) {
+        guard taken[key] != addresses else { return }
+        for address in taken[key] ?? [] {
+            holders[address]?.remove(key)
+            if holders[address]?.isEmpty == true { holders[address] = nil }
+        }
+        taken[key] = addresses
+        for address in addresses ?? [] { holders[address, default: []].insert(key) }
+    }
+
+    /// The Services that have one of the addresses of `key`, itself included.
+    package func sharers(with key: String) -> [String] { (taken[key] ?? []).flatMap { holders[$0] ?? [] } }
+
+    /// If two Services have one address and no longer fit, the older one keeps it.
+    package func choice(for key: String) -> AddressChoice {
+        let own: [String] = taken[key] ?? []
+        return AddressChoice(own: own) { [self] address in
+            (holders[address] ?? []).contains { other in
+                let fits: Bool = offers[key].flatMap { offers[other].map($0.fits) } ?? false
+                return other != key && !fits && !(own.contains(address) && isOlder(key, than: other))
             }
         }
-        return barred
-    }
-
-    /// The addresses of the Service `key` that it may keep.
-    package func kept(by key: String, among taken: [String: [String]]) -> [String] {
-        let others = Set(barred(for: key, among: taken).filter { $0.key != key }.values.joined())
-        return (taken[key] ?? []).filter { !others.contains($0) }
     }
 
     private func isOlder(_ key: String, than other: String) -> Bool {

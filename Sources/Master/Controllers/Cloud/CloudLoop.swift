@@ -1,8 +1,24 @@
 // The cloud controller's loop: reconciles nodes, Services and routes with the cloud provider. It uses a single queue
-// key, because one Service may be waiting for the address that another one releases. It runs after each change and
-// every ten seconds.
+// key, because one Service may be waiting for the address that another one releases. A change makes it look at what
+// that change concerns, and it looks at everything every ten seconds.
 
 import API
+
+/// The objects that the next round must look at.
+private struct CloudChanges: Sendable {
+    var nodes: Set<String> = []
+    var services: Set<String> = []
+}
+
+/// What one round leaves to the next.
+private struct CloudMemory: Sendable {
+    var sharing: AddressSharing = AddressSharing()
+    var nodeNames: [String] = []
+    /// The objects whose reconciliation has failed.
+    var failed: CloudChanges = CloudChanges()
+    /// When the next look at everything is due, by `MonotonicClock`; nil if there has been none.
+    var fullRoundAt: Int64?
+}
 
 struct CloudLoop: ControllerArea {
     private static let queueKey = "all"
@@ -10,23 +26,36 @@ struct CloudLoop: ControllerArea {
     private let caches: Caches
     /// The control loop; nil if no cloud provider is configured.
     private let loop: Loop?
+    private let unread: Locked<CloudChanges>
 
     init(_ setup: ControllerSetup) {
-        let caches = setup.caches
-        self.caches = caches
-        let assigned = Locked<[String: [String]]>([:])
+        let (caches, unread) = (setup.caches, Locked(CloudChanges()))
+        (self.caches, self.unread) = (caches, unread)
+        // A round of an earlier term may end late, and must leave nothing behind.
+        let stored: Locked<(resets: Int, memory: CloudMemory)> = Locked((0, CloudMemory()))
         loop = setup.options.cloud.map { provider in
             Loop(
                 "service-controller", setup, width: 1,
                 seed: {
-                    assigned.withLock { $0 = [:] }
+                    stored.withLock { $0 = ($0.resets + 1, CloudMemory()) }
                     return [Self.queueKey]
                 }
             ) { _, leader in
-                var result = await CloudRound(provider: provider, caches: caches, leader: leader).run(assigned)
+                let resets: Int = stored.withLock { $0.resets }
+                var memory: CloudMemory = stored.withLock { exchange(&$0.memory, with: CloudMemory()) }
+                var changes: CloudChanges = unread.withLock { exchange(&$0, with: CloudChanges()) }
+                let now: Int64 = MonotonicClock.milliseconds
+                if memory.fullRoundAt ?? now <= now {
+                    changes.nodes.formUnion(caches.nodes.keys)
+                    changes.services.formUnion(caches.services.all(where: CloudPlan.mayHaveLoadBalancer).map(\.key))
+                    changes.services.formUnion(memory.sharing.keys)
+                    memory.fullRoundAt = now + Self.periodMilliseconds
+                }
+                var result = await CloudRound(provider: provider, caches: caches, leader: leader).run(changes, &memory)
                 // A conflict needs no retry, because the next round sees the changed object.
                 result.failures.removeAll { $0.error.isConflict }
-                result.requeueAfter = Self.periodMilliseconds
+                result.requeueAfter = (memory.fullRoundAt ?? now) - now
+                stored.withLock { [memory] in if $0.resets == resets { $0.memory = memory } }
                 return result
             }
         }
@@ -34,50 +63,77 @@ struct CloudLoop: ControllerArea {
 
     func registerHandlers() {
         guard let loop else { return }
-        caches.services.onChange { _, old, new in
-            if [old, new].contains(where: { $0.map(CloudPlan.mayHaveLoadBalancer) == true }) {
-                loop.enqueue(Self.queueKey)
+        // A new leader looks at everything, so other masters keep no notes.
+        caches.services.onChange { [unread] key, old, new in
+            guard loop.isActive, [old, new].contains(where: { $0.map(CloudPlan.mayHaveLoadBalancer) == true }) else {
+                return
             }
+            unread.withLock { _ = $0.services.insert(key) }
+            loop.enqueue(Self.queueKey)
         }
-        caches.nodes.onChange { _, old, new in
+        caches.nodes.onChange { [unread] key, old, new in
             if let old, let new, CloudPlan.isSame(old, new) { return }
+            guard loop.isActive else { return }
+            unread.withLock { _ = $0.nodes.insert(key) }
             loop.enqueue(Self.queueKey)
         }
     }
 }
 
-/// One reconciliation of all nodes, Services and routes.
+/// One reconciliation of nodes, Services and routes.
 private struct CloudRound {
     let provider: any CloudProvider
     let caches: Caches
     let leader: ActingLeader
 
-    /// `assigned` holds, by Service key, the addresses that this leader has assigned. The cache of Services may not
-    /// show them yet.
-    func run(_ assigned: Locked<[String: [String]]>) async -> ReconcileResult {
+    /// A round that may not act is followed by one that has forgotten all, as for a new leader.
+    func run(_ changes: CloudChanges, _ memory: inout CloudMemory) async -> ReconcileResult {
         var total = ReconcileResult()
-        let nodes = caches.nodes.all
+        let failed: CloudChanges = exchange(&memory.failed, with: CloudChanges())
+        let nodes: [NodeView] = changes.nodes.union(failed.nodes).sorted().compactMap { caches.nodes.get($0) }
+        let allNodes: [NodeView]? = changes.nodes.isEmpty ? nil : caches.nodes.all
         guard leader.mayAct else { return total }
-        for node in nodes { total.merge(await syncNode(node)) }
-        let services = caches.services.all.filter(CloudPlan.mayHaveLoadBalancer)
+        for node in nodes {
+            let result: ReconcileResult = await syncNode(node)
+            if !result.failures.isEmpty { memory.failed.nodes.insert(node.name) }
+            total.merge(result)
+        }
+        var keys: Set<String> = changes.services.union(failed.services)
+        if let names = allNodes?.map(\.name), exchange(&memory.nodeNames, with: names) != names {
+            // Workers that announce the addresses need no list of nodes from the provider.
+            if !provider.isAnnouncedByWorkers { keys.formUnion(memory.sharing.keys) }
+        }
+        let services: [JSON] = read(keys, into: &memory.sharing)
         guard leader.mayAct else { return total }
-        // `seen` has the addresses in each Service's status. `taken` adds those that are assigned but not visible yet.
-        let seen = Dictionary(services.map { ($0.key, CloudPlan.addresses(of: $0)) }, uniquingKeysWith: { $1 })
-        var taken = CloudPlan.taken(seen: seen, given: assigned.withLock { $0 })
-        let (names, sharing) = (nodes.map(\.name), AddressSharing(services))
-        let announcement: Announcement = provider.isAnnouncedByWorkers ? .inStatus : .unneeded
-        for service in services { total.merge(await syncLoadBalancer(service, names, sharing, announcement, &taken)) }
-        assigned.withLock { $0 = taken }
+        for service in services { total.merge(await syncLoadBalancer(service, &memory)) }
+        if let allNodes { total.merge(await syncRoutes(allNodes)) }
+        return total
+    }
+
+    /// Returns these Services, and those that share an address with them.
+    private func read(_ keys: Set<String>, into sharing: inout AddressSharing) -> [JSON] {
+        var services: [String: JSON] = [:]
+        func read(_ key: String) {
+            let service: JSON? = caches.services.get(key)
+            services[key] = service.map(CloudPlan.mayHaveLoadBalancer) == true ? service : .none
+            sharing.set(services[key], key: key)
+        }
+        keys.forEach(read)
+        Set(keys.flatMap { sharing.sharers(with: $0) }).subtracting(keys).forEach(read)
+        return services.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    private func syncRoutes(_ nodes: [NodeView]) async -> ReconcileResult {
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
-        // A provider that does not answer is asked again in the next round.
+        // A provider that does not answer is asked again with the next look at everything.
         do throws(CloudError) {
             _ = try await provider.ensureRoutes(routes)
+            return ReconcileResult()
         } catch {
             // One call covers all routes, so one node gets the event.
-            guard let node = nodes.min(by: { $0.name < $1.name }) else { return total }
-            total.merge(await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)"))
+            guard let node = nodes.first else { return ReconcileResult() }
+            return await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)")
         }
-        return total
     }
 
     private func syncNode(_ node: NodeView) async -> ReconcileResult {
@@ -94,35 +150,38 @@ private struct CloudRound {
         await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
-    /// Creates, updates or deletes a Service's load balancer, and updates `taken`, the addresses in use by Service key.
-    private func syncLoadBalancer(
-        _ service: JSON, _ nodes: [String], _ sharing: AddressSharing, _ announcement: Announcement,
-        _ taken: inout [String: [String]]
-    ) async -> ReconcileResult {
+    /// Creates, updates or deletes a Service's load balancer.
+    private func syncLoadBalancer(_ service: JSON, _ memory: inout CloudMemory) async -> ReconcileResult {
+        let announcement: Announcement = provider.isAnnouncedByWorkers ? .inStatus : .unneeded
+        var changes: [Change] = []
         do throws(CloudError) {
             if CloudPlan.needsLoadBalancer(service) {
-                let barred = sharing.barred(for: service.key, among: taken)
+                let addresses: [String]? = try await provider.ensureLoadBalancer(
+                    service, nodes: memory.nodeNames, choice: memory.sharing.choice(for: service.key))
                 // The result is nil if the provider has no load balancers.
-                guard let addresses = try await provider.ensureLoadBalancer(service, nodes: nodes, taken: barred) else {
-                    return ReconcileResult()
-                }
-                taken[service.key] = addresses
-                return await leader.perform(CloudPlan.assign(service, addresses, announcement, now: leader.now()))
+                guard let addresses else { return ReconcileResult() }
+                memory.sharing.assign(addresses, to: service.key)
+                changes = CloudPlan.assign(service, addresses, announcement, now: leader.now())
+            } else if service.finalizers.contains(CloudPlan.finalizer) {
+                _ = await leader.perform([.event(service, "DeletingLoadBalancer", "Deleting load balancer")])
+                try await provider.deleteLoadBalancer(
+                    namespace: service.namespace, name: service.name, uid: service.uid)
+                memory.sharing.assign(nil, to: service.key)
+                changes = CloudPlan.release(service)
             }
-            guard service.finalizers.contains(CloudPlan.finalizer) else { return ReconcileResult() }
-            _ = await leader.perform([.event(service, "DeletingLoadBalancer", "Deleting load balancer")])
-            try await provider.deleteLoadBalancer(namespace: service.namespace, name: service.name, uid: service.uid)
-            taken[service.key] = nil
-            return await leader.perform(CloudPlan.release(service))
         } catch {
+            memory.failed.services.insert(service.key)
             let text = "Error syncing load balancer: failed to ensure load balancer: \(error)"
-            var changes: [Change] = [.event(service, warning: true, "SyncLoadBalancerFailed", text)]
-            let kept: [String] = sharing.kept(by: service.key, among: taken)
-            if CloudPlan.needsLoadBalancer(service), kept != taken[service.key] ?? [] {
-                taken[service.key] = kept
+            changes = [.event(service, warning: true, "SyncLoadBalancerFailed", text)]
+            let choice: AddressChoice = memory.sharing.choice(for: service.key)
+            let kept: [String] = choice.own.filter { !choice.isBarred($0) }
+            if CloudPlan.needsLoadBalancer(service), kept != choice.own {
+                memory.sharing.assign(kept, to: service.key)
                 changes += CloudPlan.assign(service, kept, announcement, now: leader.now())
             }
-            return await leader.perform(changes)
         }
+        let result: ReconcileResult = await leader.perform(changes)
+        if !result.failures.isEmpty { memory.failed.services.insert(service.key) }
+        return result
     }
 }

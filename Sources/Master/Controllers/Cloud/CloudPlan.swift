@@ -75,14 +75,6 @@ package enum CloudPlan {
             && (service["spec", "loadBalancerClass"]?.string ?? "").isEmpty
     }
 
-    /// Returns the addresses in use, by Service key. These are the addresses in the Service's status (`seen`) or, if it
-    /// has none yet, the addresses already assigned to it (`given`). Deleted Services are left out.
-    package static func taken(seen: [String: [String]], given: [String: [String]]) -> [String: [String]] {
-        seen.reduce(into: [:]) { taken, entry in
-            taken[entry.key] = entry.value.isEmpty ? given[entry.key] ?? [] : entry.value
-        }
-    }
-
     package static func addresses(of service: JSON) -> [String] {
         (service["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { $0["ip"]?.string }
     }

@@ -50,12 +50,10 @@ package struct StaticPoolProvider: CloudProvider {
 
     /// Chooses the Service's addresses.
     package func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], taken: [String: [String]]
+        _ service: JSON, nodes: [String], choice: AddressChoice
     )
         async throws(CloudError) -> [String]?
     {
-        let key = "\(service.namespace)/\(service.name)"
-        let usedByOthers = Set(taken.filter { $0.key != key }.values.flatMap { $0 })
         let text = service["spec", "loadBalancerIP"]?.string ?? ""
         let requested = IPAddress(text)?.description ?? text
         let families = (service["spec", "ipFamilies"]?.elements ?? []).compactMap {
@@ -73,8 +71,7 @@ package struct StaticPoolProvider: CloudProvider {
         guard !poolFamilies.isEmpty else { throw CloudError("no free address in the pool") }
         var addresses: [String] = []
         for family in poolFamilies {
-            addresses.append(
-                try chooseAddress(family, requested: requested, currentAddresses: taken[key] ?? [], usedByOthers))
+            addresses.append(try chooseAddress(family, requested: requested, choice))
         }
         return addresses
     }
@@ -82,21 +79,21 @@ package struct StaticPoolProvider: CloudProvider {
     /// Chooses the Service's address in one family: its `loadBalancerIP`, else its current address, else the first free
     /// address.
     private func chooseAddress(
-        _ family: IPFamily, requested: String, currentAddresses: [String], _ usedByOthers: Set<String>
+        _ family: IPFamily, requested: String, _ choice: AddressChoice
     ) throws(CloudError) -> String {
         let pool = pool[family] ?? []
         if IPAddress(requested)?.family == family {
-            guard !usedByOthers.contains(requested) else { throw CloudError("address \(requested) is taken") }
+            guard !choice.isBarred(requested) else { throw CloudError("address \(requested) is taken") }
             return requested
         }
-        if let old = currentAddresses.first(where: { pool.contains($0) && !usedByOthers.contains($0) }) { return old }
-        guard let free = pool.first(where: { !usedByOthers.contains($0) }) else {
+        if let old = choice.own.first(where: { pool.contains($0) && !choice.isBarred($0) }) { return old }
+        guard let free = pool.first(where: { !choice.isBarred($0) }) else {
             throw CloudError("no free address in the pool")
         }
         return free
     }
 
-    /// Does nothing: an address is free as soon as the caller no longer lists it in `taken`.
+    /// Does nothing: an address is free as soon as no Service has it.
     package func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError) {}
 
     /// Returns false, which means that this provider manages no routes.

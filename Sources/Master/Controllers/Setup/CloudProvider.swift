@@ -48,6 +48,17 @@ package struct CloudError: Error, Sendable, Hashable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
+/// The addresses that a Service has, and those that it may not get.
+package struct AddressChoice: Sendable {
+    package let own: [String]
+    /// Whether another Service has the address, and does not share it with this one.
+    package let isBarred: @Sendable (String) -> Bool
+
+    package init(own: [String], isBarred: @escaping @Sendable (String) -> Bool) {
+        (self.own, self.isBarred) = (own, isBarred)
+    }
+}
+
 /// A cloud provider. Every call must be idempotent, because it may be repeated, even by a master that has just lost
 /// leadership.
 package protocol CloudProvider: Sendable {
@@ -57,9 +68,9 @@ package protocol CloudProvider: Sendable {
     /// Looks up the machine of a node. `providerID` is the Node's `spec.providerID`, or "" if it has none yet.
     func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup
     /// Creates or updates the load balancer of a Service and returns its addresses, or nil if the provider has no load
-    /// balancers. `taken` holds its own addresses and those that it may not share, by `namespace/name`.
+    /// balancers.
     func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], taken: [String: [String]]
+        _ service: JSON, nodes: [String], choice: AddressChoice
     ) async throws(CloudError)
         -> [String]?
     func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError)
