@@ -86,6 +86,16 @@ struct PolicyChangeTests {
         #expect(computed == [["shop", "bank"], ["shop"], [], ["bank"]])
     }
 
+    @Test func `a pod that no policy of its namespace selects costs nothing`() {
+        var plan = PolicyPlan()
+        let spec: JSON = ["podSelector": ["matchLabels": ["app": "none"]], "ingress": []]
+        plan.set(policies: [Self.policy(spec, in: "shop")], of: "shop")
+        plan.set(pods: Self.entries("a", "10.244.0.1", app: 0), key: "a", in: "shop")
+        plan.compile()
+        plan.set(pods: Self.entries("b", "10.244.0.2", app: 1), key: "b", in: "shop")
+        #expect(plan.compile() == [])
+    }
+
     @Test func `the ConfigMap follows pods, namespaces and policies, also across a change of leader`() async throws {
         let cluster = try await LoopsCluster()
         try await cluster.join("w1")

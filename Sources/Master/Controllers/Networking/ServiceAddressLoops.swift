@@ -49,8 +49,17 @@ struct ServiceAddressLoops: ControllerArea {
     func registerHandlers() {
         caches.serviceRanges.onChange { [ranges, services, caches] key, old, new in
             ranges.enqueue(key)
-            // Recheck all Services when the ranges change, because an address may now be inside or outside them.
-            if old?["spec"] != new?["spec"] { for key in caches.services.keys { services.enqueue(key) } }
+            guard old?["spec"] != new?["spec"] else { return }
+            // The addresses in these ranges may now be covered, or no longer. Without any range, none was checked.
+            let changed: [CIDR] = [old, new].compactMap { $0 }.flatMap(ServiceRangePlan.ranges)
+            let isFirst: Bool = old == nil && caches.serviceRanges.count <= 1
+            let affected: [JSON] = caches.services.all { service in
+                isFirst
+                    || ServiceAddress.all(of: service).compactMap { IPAddress($0) }.contains { address in
+                        changed.contains { $0.contains(address) }
+                    }
+            }
+            for service in affected { services.enqueue(service.key) }
         }
         caches.services.onChange { [services] key, old, new in
             // `ServiceAddress.all` returns a Service's cluster IPs.

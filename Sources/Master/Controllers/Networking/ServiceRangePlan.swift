@@ -37,7 +37,7 @@ enum ServiceRangePlan {
         return setReadyCondition(object, "True", "", "Kubernetes Service CIDR is ready", now)
     }
 
-    private static func ranges(_ object: JSON) -> [CIDR] {
+    static func ranges(_ object: JSON) -> [CIDR] {
         (object["spec", "cidrs"]?.elements ?? []).compactMap { CIDR($0.string ?? "") }
     }
 

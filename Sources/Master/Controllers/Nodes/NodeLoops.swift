@@ -50,7 +50,9 @@ struct NodeLoops: ControllerArea {
             return await leader.perform(apart: NodeIPAMPlan.changes(nodes, options.podRanges, pods: pods).map { [$0] })
         }
         roles = Loop("node-role-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
-            var result = await leader.perform(NodeRolePlan.changes(caches.nodes.all, masters: options.masters()))
+            let masters: Set<String> = options.masters()
+            let nodes: [NodeView] = masters.compactMap { caches.nodes.get($0.lowercased()) }
+            var result = await leader.perform(NodeRolePlan.changes(nodes, masters: masters))
             result.requeueAfter = Self.rolesPeriodMilliseconds
             return result
         }

@@ -12,12 +12,16 @@ package struct PolicyPlan: Sendable {
         var pods: MatchSelector
     }
 
+    private static let surelyFittingBytes: Int = 1_000_000
+
     private var peers: PolicyPeers = PolicyPeers()
     /// The entries of `peers.pods`, by the key under which they were set.
     private var podsByKey: [String: [PolicyPod]] = [:]
     /// The policies by namespace. Namespaces without any are absent, here and in `reaches`.
     private var policies: [String: [JSON]] = [:]
     private var reaches: [String: Set<Reach>] = [:]
+    /// The selectors by which the policies of a namespace choose its own pods, to restrict them or as peers.
+    private var ownSelectors: [String: Set<MatchSelector>] = [:]
     /// The part that each namespace adds to a firewall, by node and then by namespace.
     private var parts: [String: [String: PodFirewall]] = [:]
     private var nodesOfNamespace: [String: Set<String>] = [:]
@@ -43,7 +47,10 @@ package struct PolicyPlan: Sendable {
         guard old != pods else { return }
         podsByKey[key] = pods.isEmpty ? nil : pods
         peers.replace(old, with: pods, in: namespace)
-        outdated.insert(namespace)
+        let isSelected: Bool = (ownSelectors[namespace] ?? []).contains { selector in
+            (old + pods).contains { selector.matches($0.labels) }
+        }
+        if isSelected { outdated.insert(namespace) }
         let (changed, labels) = ((old + pods).filter { !$0.address.isEmpty }, peers.namespaces[namespace] ?? [:])
         outdate { reach in reach.namespaces.matches(labels) && changed.contains { reach.pods.matches($0.labels) } }
     }
@@ -63,6 +70,7 @@ package struct PolicyPlan: Sendable {
         let reach = Set(active.flatMap(Self.reach))
         policies[namespace] = active.isEmpty ? nil : active
         reaches[namespace] = reach.isEmpty ? nil : reach
+        ownSelectors[namespace] = active.isEmpty ? nil : Set(active.flatMap(Self.selectors))
         outdated.insert(namespace)
     }
 
@@ -76,12 +84,23 @@ package struct PolicyPlan: Sendable {
         }
     }
 
+    private static func peerList(of policy: JSON) -> [JSON] {
+        (policy["spec", "ingress"]?.elements ?? []).flatMap { $0["from"]?.elements ?? [] }
+            + (policy["spec", "egress"]?.elements ?? []).flatMap { $0["to"]?.elements ?? [] }
+    }
+
+    private static func selectors(of policy: JSON) -> [MatchSelector] {
+        let near: [JSON] = peerList(of: policy).filter {
+            $0["namespaceSelector"]?.object == nil && $0["ipBlock"] == nil
+        }
+        return (near + [policy["spec"] ?? [:]]).map { MatchSelector($0["podSelector"] ?? [:]) }
+    }
+
     /// The peers of a policy that have a namespace selector. An egress rule with a named port and without peers refers
     /// to every pod.
     private static func reach(of policy: JSON) -> [Reach] {
-        let (ingress, egress) = (policy["spec", "ingress"]?.elements ?? [], policy["spec", "egress"]?.elements ?? [])
-        let peers = ingress.flatMap { $0["from"]?.elements ?? [] } + egress.flatMap { $0["to"]?.elements ?? [] }
-        let selected = peers.filter { $0["namespaceSelector"]?.object != nil }.map {
+        let egress = policy["spec", "egress"]?.elements ?? []
+        let selected = peerList(of: policy).filter { $0["namespaceSelector"]?.object != nil }.map {
             Reach(namespaces: MatchSelector($0["namespaceSelector"]), pods: MatchSelector($0["podSelector"] ?? [:]))
         }
         let needsAllPods = egress.contains { rule in
@@ -121,19 +140,25 @@ package struct PolicyPlan: Sendable {
             return
         }
         var result = Self.joined(own)
-        if !result.fitsConfigMap {
+        var encoded: JSON = result.data
+        // The check encodes a large firewall again, so one that is far from the limit skips it.
+        if encoded.stringMap.values.contains(where: { $0.utf8.count > Self.surelyFittingBytes }), !result.fitsConfigMap
+        {
             for (_, namespace) in own.map({ ($0.value.byteCount, $0.key) }).sorted(by: >) where !result.fitsConfigMap {
                 closedByNode[node, default: []].insert(namespace)
                 own[namespace]?.rules = []
                 result = Self.joined(own)
             }
+            encoded = result.data
         }
         firewalls[node] = result
-        data[node] = result.data
+        data[node] = encoded
     }
 
     /// One firewall with the pods of all parts. The pods of a part without rules are allowed nothing.
     private static func joined(_ parts: [String: PodFirewall]) -> PodFirewall {
+        // The rules of one part are distinct and numbered already.
+        if parts.count == 1, let part = parts.first?.value, !part.rules.isEmpty { return part }
         var (firewall, named, table) = (PodFirewall(), [String: PodFirewall.Pod](), RuleTable())
         for (_, part) in parts.sorted(by: { $0.key < $1.key }) {
             let indexes = part.rules.map { table.intern($0) }
