@@ -33,6 +33,7 @@ final class RemoteAPIs: Sendable {
         var nextCheckAt: ContinuousClock.Instant
     }
     private struct State {
+        var cursor: ChangeCursor = ChangeCursor()
         /// The servers by the names of their APIServices.
         var servers: [String: Server] = [:]
         /// Writes the conditions while this master leads; nil if another master does.
@@ -135,19 +136,18 @@ final class RemoteAPIs: Sendable {
     /// Marks a server for a new check, because a request did not reach it.
     func scheduleRecheck(_ api: RemoteAPI) { state.withLock { $0.servers[api.name]?.nextCheckAt = .now } }
 
-    /// Rebuilds the list of servers from the APIServices in `view`, and starts the check loop if it is needed.
+    /// Updates the list of servers from the APIServices in `view`, and starts the check loop if it is needed.
     private func reload(_ view: KVView) {
         let reader = check.services.objects.reader(view)
-        let objects = reader.list(.apiServices, namespace: nil)
         let builtIn = catalogue.builtInVersions
         state.withLock { state in
             guard view.revision >= state.revision else { return }
             state.revision = view.revision
-            var servers: [String: Server] = [:]
-            for object in objects {
-                let previous = state.servers[object.name]
+            var servers: [String: Server] = state.servers
+            for (name, object) in reader.changes(of: .apiServices, since: &state.cursor) ?? [] {
+                let previous = servers.removeValue(forKey: name)
                 // Skips APIServices without a Service, and those for built-in versions: this master serves both.
-                guard let api = RemoteAPI(object, previous: previous?.api, identity: identity),
+                guard let object, let api = RemoteAPI(object, previous: previous?.api, identity: identity),
                     !builtIn.contains("\(api.group)/\(api.version)")
                 else { continue }
                 var server =
@@ -161,7 +161,7 @@ final class RemoteAPIs: Sendable {
                 server.api = api
                 server.version.groupPriority = api.groupPriority
                 server.version.versionPriority = api.versionPriority
-                servers[object.name] = server
+                servers[name] = server
             }
             for name in state.servers.keys where servers[name] == nil { metrics.forget(name) }
             state.servers = servers

@@ -42,31 +42,38 @@ package final class AdmissionRegistry: Sendable {
         "ValidatingAdmissionPolicy", "MutatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding"
     ]
 
+    fileprivate static let prefix: String = "/registry/\(KindTable.admissionGroup)/"
+
     /// The revision up to which the store was read.
     let revision: Revision
-    private let objects: [Key: (revision: Revision, compiled: Compiled)]
+    private let cursor: ChangeCursor
+    /// Ordered by key.
+    private let objects: [(key: Key, compiled: Compiled)]
     private let all: Candidates
     private let cache = Mutex(MatchCache())
 
     /// Reuses the compiled form of objects that have not changed since `previous`.
     init(_ view: KVView, _ schema: SchemaTable, after previous: AdmissionRegistry?) {
-        var objects: [Key: (revision: Revision, compiled: Compiled)] = [:]
-        var ordered: [Compiled] = []
-        for kind in Self.kinds.map({ GroupVersionKind(KindTable.admissionGroup, "v1", $0) }) {
-            guard let resource = schema.resource(kind: kind)?.resource else { continue }
-            view.forEach(.prefix(Key(StoreKey.prefix(resource)))) { kv in
-                if let unchanged = previous?.objects[kv.key], unchanged.revision == kv.modRevision {
-                    objects[kv.key] = unchanged
-                } else if let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind) {
-                    objects[kv.key] = (kv.modRevision, Compiled(json))
-                }
-                if let entry = objects[kv.key] { ordered.append(entry.compiled) }
-                return true
+        var (cursor, objects) = (previous?.cursor ?? ChangeCursor(), previous?.objects ?? [])
+        let kinds: [(kind: GroupVersionKind, keys: KeyRange)] = Self.kinds.compactMap { name in
+            let kind: GroupVersionKind = GroupVersionKind(KindTable.admissionGroup, "v1", name)
+            return schema.resource(kind: kind).map { (kind, .prefix(Key(StoreKey.prefix($0.resource)))) }
+        }
+        for key in cursor.advance(to: view, prefix: Key(Self.prefix)) {
+            guard let kind = kinds.first(where: { $0.keys.contains(key) })?.kind else { continue }
+            // The keys of a first reading arrive in order.
+            let place: Int =
+                objects.last.map { $0.key < key } ?? true ? objects.count : objects.prefix { $0.key < key }.count
+            if place < objects.count, objects[place].key == key { objects.remove(at: place) }
+            if let kv = view.get(key), let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind) {
+                objects.insert((key, Compiled(json)), at: place)
+            } else if view.stored(key) != nil {
+                // The encryption key may arrive later.
+                cursor.reportAgain(key)
             }
         }
-        revision = view.revision
-        self.objects = objects
-        all = Self.combined(ordered)
+        (revision, self.cursor, self.objects) = (view.revision, cursor, objects)
+        all = Self.combined(objects.map(\.compiled))
     }
 
     /// Combines the compiled webhooks and policies, sorted by name. Policies without a binding are left out.
@@ -138,7 +145,7 @@ extension AdmissionRegistry.Compiled {
 /// The current registry, rebuilt by the first request after a change.
 package final class LiveAdmissionRegistry: Sendable {
     /// Tracks the revision of the last change to any admission configuration.
-    private let changes = ChangeStamp(prefix: "/registry/\(KindTable.admissionGroup)/")
+    private let changes = ChangeStamp(prefix: AdmissionRegistry.prefix)
     private let registry = Mutex<AdmissionRegistry?>(nil)
 
     package init() {}
