@@ -62,7 +62,7 @@ package struct NetworkUpkeep: Sendable {
     /// Runs until the task is cancelled.
     package func run() async throws {
         let trials = TrialAgent(
-            configuration: configuration, proxy: proxy, network: network, board: board, logger: logger)
+            configuration: configuration, tables: tables, proxy: proxy, network: network, board: board, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await trials.run() }
             tasks.addTask { try await keepComparing() }

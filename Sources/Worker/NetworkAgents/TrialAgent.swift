@@ -9,6 +9,7 @@ import NodeHost
 import NodeSetup
 import NodeTrials
 import Polling
+import ServiceRules
 
 struct TrialAgent: Sendable {
     /// The time between rounds while all is steady, and while an outcome may be about to change.
@@ -18,7 +19,16 @@ struct TrialAgent: Sendable {
     /// The masters need about so many seconds beyond a node's Lease to tell the workers that it is not Ready.
     private static let deadNodeSeconds: Int64 = 4
 
+    private struct State {
+        let paths: PathTrials
+        let outside: OutsideTrial
+        var failure: LastingFailure = LastingFailure()
+        /// Those of the trial pod, as `TrialPodTable` has them.
+        var podAddresses: [IPAddress] = []
+    }
+
     let configuration: WorkerConfiguration
+    let tables: KeptTables
     let proxy: NodeProxyLink
     let network: NetworkAgent
     let board: TrialBoard
@@ -29,12 +39,12 @@ struct TrialAgent: Sendable {
         guard let name = DNSName("kubernetes.default.svc.\(configuration.clusterDomain)") else {
             throw WorkerError("the domain is too long for the names of Services: \(configuration.clusterDomain)")
         }
-        try await Repeater.run { () -> (paths: PathTrials, outside: OutsideTrial, failure: LastingFailure) in
+        try await Repeater.run { () -> State in
             let abilities = NodeAbilities(path: configuration.dataDirectory + "/abilities", logger: logger)
             let paths = PathTrials(
                 name: name, silentNodeRepeats: Int(configuration.leaseSeconds + Self.deadNodeSeconds),
                 answerWait: Self.answerWait, abilities: abilities, logger: logger)
-            return (paths, OutsideTrial(abilities), LastingFailure())
+            return State(paths: paths, outside: OutsideTrial(abilities))
         } step: { state in
             let (trials, plan): (PathTrials, TrialPlan) = (state.paths, plan)
             for (trial, outcome) in trials.round(plan) { board.record(trial, outcome) }
@@ -50,8 +60,18 @@ struct TrialAgent: Sendable {
                 if state.failure.isNew(error) { logger.error("cannot try the way to outside servers: \(error)") }
             }
             board.setReachesNoPeer(trials.reachesNoPeer)
-            if let pod = trials.pod { proxy.order { $0.trialPod = pod.addresses } }
+            if let pod = trials.pod {
+                proxy.order { $0.trialPod = pod.addresses }
+                if exchange(&state.podAddresses, with: pod.addresses) != pod.addresses { leadProbes(to: pod.addresses) }
+            }
             return trials.isWavering || state.outside.isWavering ? Self.waveringInterval : Self.steadyInterval
+        }
+    }
+
+    private func leadProbes(to addresses: [IPAddress]) {
+        guard configuration.trialService != nil, !addresses.isEmpty else { return }
+        do { try tables.load(addresses.map(TrialPodTable.script).joined(), isOptional: true) } catch {
+            logger.warning("cannot load the table \(TrialPodTable.name), so node ports get only small probes: \(error)")
         }
     }
 

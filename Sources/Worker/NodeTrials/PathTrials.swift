@@ -238,7 +238,8 @@ package final class PathTrials {
             return track
         }
         let isTooLarge: Bool = old.attempts.last?.hasSentFullPacket == true
-        let silence: String = isTooLarge ? "small packets arrive, but none of \(pod?.mtu ?? 0) bytes" : "no answer"
+        let size: String = target.trial == .nodePorts ? "the full size" : "\(pod?.mtu ?? 0) bytes"
+        let silence: String = isTooLarge ? "small packets arrive, but none of \(size)" : "no answer"
         let cause: String = causes.compactMap(\.self).first ?? silence
         switch target.path {
         case .pods(let peer) where !isTooLarge:

@@ -12,7 +12,8 @@ struct TrialTarget: Hashable {
         case largeDNS
         /// To the trial pod of another node.
         case pods(TrialPeer)
-        /// To a port of another node that lies among the node ports, and that no Service has.
+        /// To a port of another node that lies among the node ports, and that no Service has. That node passes it to
+        /// its trial pod, or refuses it.
         case nodePort(TrialPeer, UInt16)
         /// To the API port of a master.
         case master(UInt16)
@@ -64,7 +65,7 @@ struct TrialTarget: Hashable {
         case .api: PathAttempt(to: address, port: 443)
         case .service: PathAttempt(to: address, port: TrialPod.port)
         case .pods: PathAttempt(to: address, port: TrialPod.port, .fullPacket)
-        case .nodePort(_, let port): PathAttempt(to: address, port: port)
+        case .nodePort(_, let port): PathAttempt(to: address, port: port, .fullPacket, isForTrialPod: true)
         case .master(let port): PathAttempt(to: address, port: port, .fullPacket)
         }
     }

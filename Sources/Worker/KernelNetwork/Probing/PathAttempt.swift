@@ -26,6 +26,10 @@ package final class PathAttempt {
 
     /// A server takes so many bytes without reading them.
     package static let burstBytes: Int = 48 << 10
+    /// The source ports of an attempt for a trial pod. IANA reserves them, and no NAT chooses them for another client.
+    package static let markedPorts: ClosedRange<UInt16> = 225...241
+    /// A packet that has crossed a router has a lower one.
+    package static let markedHopLimit: UInt8 = 255
     private static let answerBytesMax = 512
     /// A full packet begins a TLS record that is longer than the packet, so a server waits for more and logs nothing.
     private static let (recordStart, packetBytesMax): ([UInt8], Int) = ([0x16, 0x03, 0x01, 0x3f, 0xff], 9000)
@@ -44,10 +48,23 @@ package final class PathAttempt {
     private let load: Load
     private var endedRepeated: Bool = false
 
-    package init(to address: IPAddress, port: UInt16, _ load: Load = .handshake) {
+    /// With `isForTrialPod`, a node on the same network passes the connection to its trial pod (`TrialPodTable`).
+    package init(to address: IPAddress, port: UInt16, _ load: Load = .handshake, isForTrialPod: Bool = false) {
         self.load = load
         descriptor = address.openSocket(load.isTCP ? SOCK_STREAM : SOCK_DGRAM)
+        if descriptor >= 0, isForTrialPod { markForTrialPod(address.family) }
         if descriptor < 0 || !begin(address, port) { end(.failed(errno: errno)) }
+    }
+
+    /// If no source port is free, the attempt is an ordinary one.
+    private func markForTrialPod(_ family: IPFamily) {
+        var hops: Int32 = Int32(Self.markedHopLimit)
+        let (level, option): (Int, Int32) = family == .v4 ? (IPPROTO_IP, IP_TTL) : (IPPROTO_IPV6, IPV6_UNICAST_HOPS)
+        setsockopt(descriptor, Int32(level), option, &hops, socklen_t(MemoryLayout<Int32>.size))
+        let any: IPAddress? = IPAddress(family, number: 0)
+        for port in Self.markedPorts.shuffled() {
+            if any?.withSocketAddress(port, { bind(descriptor, $0, $1) }) == 0 { return }
+        }
     }
 
     deinit { closeSocket() }
