@@ -10,6 +10,7 @@ LEFT_OUT = {"PodCertificateRequest": "only a node can create one, with a proof t
 _DOCUMENTS = ("/api", "/openapi")
 # These answers have an entry for each group or kind.
 _LISTS = {"/", "/apis", "/openapi/v2", "/openapi/v3"}
+_REVIEWS_OF_BOUND_USER = {"SubjectAccessReview", "LocalSubjectAccessReview"}
 _BAD_VERDICT = {"/tern/health": (503,)}
 
 
@@ -39,7 +40,8 @@ def _kind_row(kind: str, resource: Resource) -> Row:
         path = f"{resource.path('NAMESPACE')}?labelSelector=app%3Dnone"
         return row(PODS if resource.is_namespaced else NODES, reading(path), is_read=True)
     if "delete" not in resource.verbs:
-        return row(crowd_of("RoleBinding"), partial(_review, kind), is_read=True)
+        linear = "each binding names the user, who is refused" if kind in _REVIEWS_OF_BOUND_USER else ""
+        return row(crowd_of("RoleBinding"), partial(_review, kind), linear=linear, is_read=True)
     return row(crowd_of(kind, resource.is_namespaced), partial(_life, kind))
 
 

@@ -39,6 +39,12 @@ def _fixture(kind: str, **spec: object) -> Item:
     return sample(kind, 0, "", **spec)
 
 
+def _aggregated_role(number: int, _namespace: str) -> list[Item]:
+    role = sample("ClusterRole", number, "")
+    labels = {"rbac.authorization.k8s.io/aggregate-to-admin": "true"}
+    return [Item(role.kind, role.name, role.body | {"metadata": {"labels": labels}})]
+
+
 def _autoscaled(number: int, namespace: str) -> list[Item]:
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": f"g{number}"}
     return [sample("Deployment", number, namespace),
@@ -160,8 +166,9 @@ _OTHERS = [
               briefly(_bootstrap_token), "token-cleaner", "bootstrap-signer-controller"),
     _wide_row("serving-bundle", crowd_of("ClusterTrustBundle", is_namespaced=False), briefly(_serving_bundle),
               "kube-apiserver-serving-clustertrustbundle-publisher-controller", has_peer=False),
+    _wide_row("ClusterRole", crowd_of("ClusterRole", is_namespaced=False), briefly(_aggregated_role),
+              "clusterrole-aggregation-controller"),
     *(_wide_row(kind, crowd_of(kind, is_namespaced=False), briefly(one(kind)), *loops) for kind, *loops in [
-        ("ClusterRole", "clusterrole-aggregation-controller"),
         ("CertificateSigningRequest", "certificate-controller"),
         ("CustomResourceDefinition", "crd-naming-controller", "crd-finalizer"),
         ("FlowSchema", "flowschema-controller"),

@@ -11,7 +11,7 @@ _RULE = {"apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["thi
 _BASES: dict[str, JSON] = BASES | {
     "MutatingAdmissionPolicy": {"spec": {
         "matchConstraints": {"resourceRules": [_RULE]}, "reinvocationPolicy": "Never",
-        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": "[]"}}]}},
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": '[JSONPatch{op: "remove", path: "/a"}]'}}]}},
     "MutatingAdmissionPolicyBinding": {"spec": {"policyName": "a"}},
     "ResourceQuota": {"spec": {"hard": {"pods": "100000"}}}}
 READY: JSON = {"conditions": [{"type": "Ready", "status": "True"}]}
