@@ -67,6 +67,13 @@ import Testing
         #expect(survey.groups(of: survey.entries).map { $0.map(\.claim.name) } == [["a", "b", "c"], ["d"]])
     }
 
+    @Test func `claims without a pod are copied together if they were before`() {
+        let survey = survey(["a": "red", "b": "red", "c": "red", "d": "blue"], pods: [pod("c")])
+        let former = CopyCatalog(["a", "b", "c", "d"].map { copy($0, at: 1, of: 4) })
+        let groups = survey.groups(of: survey.entries, formerly: former)
+        #expect(groups.map { $0.map(\.claim.name) } == [["a", "b"], ["c"], ["d"]])
+    }
+
     @Test func `lost volumes of one node stay together, and apart from those of another`() throws {
         let survey = survey(["a": "one", "b": "two", "c": "one", "healthy": "red", "uncopied": "one"])
         let catalog = CopyCatalog([copy("a", at: 3), copy("b", at: 2), copy("c", at: 1), copy("healthy", at: 4)])

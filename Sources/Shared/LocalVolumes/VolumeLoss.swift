@@ -52,10 +52,11 @@ package struct VolumeLoss: Hashable, Sendable {
 
     package var remedy: String {
         let accept: String = "to go on with an empty volume: tern volume accept-loss \(claim)"
+        let restore: String = node.isEmpty ? "" : "to go on with its offsite copy: tern volume restore \(claim); "
         return switch cause {
-        case .missing: "mount its disk, or copy the data back there; \(accept)"
+        case .missing: "mount its disk, or copy the data back there; \(restore)\(accept)"
         case .beingCopied: "wait until the copy has ended"
-        case .nodeGone: "join a machine with that name and the data; \(accept)"
+        case .nodeGone: "join a machine with that name and the data; \(restore)\(accept)"
         case .volumeGone: "create the PersistentVolume again; \(accept)"
         }
     }

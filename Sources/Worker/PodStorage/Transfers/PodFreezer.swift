@@ -102,8 +102,12 @@ package final class PodFreezer: Sendable {
             try check()
             usleep(1000)
         }
-        try body(check)
-        guard try groups.allSatisfy(cgroups.isFrozen) else { throw Setback.resumedEarly }
+        // The writes of a resumed pod can also make the body fail.
+        let outcome: Result<Void, any Error> = Result { try body(check) }
+        guard try groups.allSatisfy({ try cgroups.exists($0) && cgroups.isFrozen($0) }) else {
+            throw Setback.resumedEarly
+        }
+        try outcome.get()
     }
 
     /// Returns the pods' cgroups. A pod without one has no processes.

@@ -23,6 +23,8 @@ final class VolumeSnapshot: @unchecked Sendable {
     private let generations: [String: Int64]
     private var mirrors: [TreeMirror] = []
     private var identities: [String: String] = [:]
+    /// The `LocalVolumeRecord.settledGroup` of each volume that has one. It must stay with the files.
+    private(set) var settledGroups: JSON = [:]
     private var unmeasuredBytes: Int = 0
 
     private var store: LocalVolumeStore { transfer.room.store }
@@ -102,6 +104,8 @@ final class VolumeSnapshot: @unchecked Sendable {
         guard record?.identity ?? found == found, record?.generation ?? 0 >= generations[name] ?? 0 else {
             throw VolumeError("\(path) is not the directory that the claim's pods have used")
         }
+        let group: UInt32? = record?.identity == nil ? Files.status(path)?.group : record?.settledGroup
+        settledGroups[name] = group.map { JSON.int(Int64($0)) }
         return found
     }
 

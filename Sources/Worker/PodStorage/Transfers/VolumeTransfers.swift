@@ -139,9 +139,14 @@ package final class VolumeTransfers: Sendable {
             snapshots.withLock { $0[id] } ?? VolumeSnapshot(of: generations, for: transfer, freezer)
         snapshots.withLock { $0[id] = snapshot }
         try transfer.start {
-            if step == .copy { return try await snapshot.take(pauseSecondsMax: seconds) }
-            if step == .copyLive { try await snapshot.takeLive() } else { try await snapshot.takeStopped() }
-            return [:]
+            var result: JSON = [:]
+            switch step {
+            case .copyLive: try await snapshot.takeLive()
+            case .copyStopped: try await snapshot.takeStopped()
+            default: result = try await snapshot.take(pauseSecondsMax: seconds)
+            }
+            result["settledGroups"] = snapshot.settledGroups
+            return result
         }
     }
 
@@ -151,6 +156,7 @@ package final class VolumeTransfers: Sendable {
         try await store.change(name) { folder in
             var record: LocalVolumeRecord = LocalVolumeRecord(claim: claim)
             record.note(claim, volume)
+            record.settledGroup = request["settledGroup"]?.int.flatMap { UInt32(exactly: $0) }
             try folder.offer(transfer.data(of: name), as: name, record)
         }
     }

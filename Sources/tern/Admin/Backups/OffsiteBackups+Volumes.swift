@@ -105,13 +105,14 @@ extension OffsiteBackups {
         _ step: VolumeRestorePlan.Step, from repository: VolumeRepository, _ settings: OffsiteSettings,
         _ client: RESTClient
     ) async throws {
-        var items: [VolumeSwitch.Item] = step.items
+        var (items, groups): ([VolumeSwitch.Item], JSON) = (step.items, [:])
         try await TransferClient.with(client, on: step.node.name) { transfer in
             for (index, copy) in step.copies.enumerated() {
                 let bytes: Int = try await send(try repository.archive(of: copy), for: items[index], to: transfer)
                 if items[index].key == copy.claim { items[index].lastCopy = LastCopy(copy, bytes: bytes, settings) }
+                groups[items[index].volume.name] = copy.settledGroup.map { JSON.int($0) }
             }
-            try await VolumeSwitch(.restore, client, items, to: step.node).run(into: transfer)
+            try await VolumeSwitch(.restore, client, items, to: step.node).run(into: transfer) { groups }
         }
         for (copy, item) in zip(step.copies, items) {
             printLine("restored \(item.key) as of \(Timestamp.text(copy.seconds)) on \(step.node.name)")

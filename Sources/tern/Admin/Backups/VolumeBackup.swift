@@ -35,11 +35,15 @@ struct VolumeBackup {
         do {
             repository = try await open()
             try repository.prepare(for: settings.recipients)
-            for group in survey.groups(of: wanted) {
+            // While no pod names a claim, only its last copy shows which others belong to it.
+            let former: CopyCatalog = wanted.allSatisfy(survey.hasPod) ? CopyCatalog([]) : try repository.catalog()
+            for group in survey.groups(of: wanted, formerly: former) {
                 do { uploads += try await upload(group, survey, to: repository) } catch {
                     for entry in group { failures[entry.key] = "\(error)" }
                 }
             }
+            // A restic that was ended with its upload has left its lock.
+            if !failures.isEmpty { try repository.awaitLocks() }
             if !uploads.isEmpty { try repository.accept(uploads.map(\.copy.id)) }
             catalog = try repository.catalog()
         } catch {
@@ -66,6 +70,8 @@ struct VolumeBackup {
         _ group: [ClaimSurvey.Entry], _ survey: ClaimSurvey, to repository: VolumeRepository
     ) async throws -> [Upload] {
         if let absence = group.compactMap(survey.absence).first { throw CommandFailure(absence) }
+        // Its volumes may have data of two moments, and the repeated restore would take that for the newest copy.
+        if group.contains(where: \.isHalfRestored) { throw CommandFailure("its restore was interrupted: repeat that") }
         return try await TransferClient.with(client, on: group[0].placement?.node ?? "") { transfer in
             let request: JSON = [
                 "volumes": .array(group.compactMap(\.volume)), "pauseSeconds": .int(Int64(settings.pauseSecondsMax))
@@ -82,7 +88,7 @@ struct VolumeBackup {
                 var copy: StoredCopy = StoredCopy(
                     claim: entry.key, lineage: "\(entry.volumeName).\(identity.prefix(12))", set: set,
                     setSize: group.count,
-                    milliseconds: time, size: entry.size)
+                    milliseconds: time, size: entry.size, settledGroup: result["settledGroups", entry.volumeName]?.int)
                 let restic: PipedProgram = try repository.receiver(for: copy)
                 let bytes: Int = try await transfer.read(entry.volumeName, as: "uploading \(entry.key)") { part, _ in
                     try VolumeRepository.explaining("restic backup") { try part.withUnsafeReadableBytes(restic.write) }

@@ -4,6 +4,7 @@
 import API
 import Glibc
 import Operations
+import Polling
 import Program
 import System
 import TreeCopy
@@ -17,6 +18,7 @@ struct VolumeRepository: Sendable {
     /// A line of a listing has 73 bytes, and stands for 16 MB.
     private static let outputBytesMax: Int = 256 << 20
     private static let idsPerCallMax: Int = 1000
+    private static let lockSecondsMax: Int = 60
 
     /// As rclone names it.
     let folder: String
@@ -95,9 +97,26 @@ struct VolumeRepository: Sendable {
         let encrypted: String = "\(scratch)/\(Self.passwordFile)"
         try BackupPrograms(scratch: scratch).encrypt("\(scratch)/password", recipients: recipients, to: encrypted)
         try run("rclone", "copyto", "--", encrypted, path(Self.passwordFile))
-        let exists: Bool = lines(try run("rclone", "lsf", "--files-only", "--", folder)).contains("config")
-        // This removes only the locks of processes that have died.
-        try run("restic", exists ? "unlock" : "init")
+        if try !files(depth: 1).contains("config") { try run("restic", "init") }
+        try awaitLocks()
+    }
+
+    /// Removes the locks of processes that have died, and waits for the restic of an interrupted backup to end. A lock
+    /// that stays makes a later step fail.
+    func awaitLocks() throws {
+        func isFree() throws -> Bool { try !files(depth: 2).contains { $0.hasPrefix("locks/") } }
+        try Wait(seconds: Self.lockSecondsMax, every: .seconds(2)).showing("the repository is unlocked").blocking {
+            if try isFree() { return true }
+            try run("restic", "unlock")
+            return try isFree()
+        }
+    }
+
+    private func files(depth: Int) throws -> [String] {
+        lines(
+            try run(
+                "rclone", "lsf", "--recursive", "--max-depth=\(depth)", "--files-only", "--exclude=/data/**", "--",
+                folder))
     }
 
     /// The program that takes the archive of a copy. Its output ends with what `snapshotID` reads.
@@ -122,11 +141,13 @@ struct VolumeRepository: Sendable {
 
     /// Verifies the repository, and then lets the snapshots count.
     func accept(_ ids: [String]) throws {
-        try readBack()
+        // An interrupted backup can leave half a pack, which no snapshot needs. So the check decides.
+        let damage: CommandFailure? = try readBack()
         // The snapshots of a failed backup may lack packs, and would fail each check.
         let broken: [String] = try catalog().unverified.map(\.id).filter { !ids.contains(where: $0.hasPrefix) }
         try inBatches(broken) { try run("restic", "forget", more: $0) }
         do { try run("restic", "check", "--no-lock", "--with-cache") } catch {
+            if let damage { throw damage }
             // Otherwise each further backup would rely on data that the remote has lost.
             try run("restic", "rebuild-index")
             throw CommandFailure("\(error). If this lasts, \(folder) is damaged: enable backups to another folder")
@@ -136,9 +157,8 @@ struct VolumeRepository: Sendable {
 
     func remove(_ copies: [StoredCopy]) throws {
         guard !copies.isEmpty else { return }
-        try inBatches(copies.map(\.id)) { try run("restic", "forget", more: $0) }
-        try run("restic", "prune")
-        try readBack()
+        try inBatches(copies.map(\.id)) { try run("restic", "forget", "--prune", more: $0) }
+        if let damage = try readBack() { throw damage }
     }
 
     private func inBatches(_ ids: [String], _ body: ([String]) throws -> Void) rethrows {
@@ -148,14 +168,15 @@ struct VolumeRepository: Sendable {
     }
 
     /// Downloads the packs that no backup has read back yet, also those of an interrupted one. restic names a pack by the
-    /// SHA-256 of its content, and `restic check` reads the other files.
-    private func readBack() throws {
+    /// SHA-256 of its content, and `restic check` reads the other files. Damaged packs are taken out of the repository,
+    /// and the result tells of them.
+    private func readBack() throws -> CommandFailure? {
         let files: [String] = lines(try run("rclone", "lsf", "--recursive", "--files-only", "--", folder))
         let packs: [String] = files.filter { $0.wholeMatch(of: #/data/[0-9a-f]{2}/[0-9a-f]{64}/#) != nil }
         let known: Set<String> =
             files.contains(Self.verifiedFile) ? Set(lines(try run("rclone", "cat", "--", path(Self.verifiedFile)))) : []
         let (added, list): ([String], String) = (packs.filter { !known.contains($0) }, "\(scratch)/list")
-        guard !added.isEmpty else { return }
+        guard !added.isEmpty else { return nil }
         printProgress("reading back \(added.count) files")
         try Files.write(added.joined(separator: "\n") + "\n", to: list, mode: 0o600)
         let sums: Set<String> = Set(
@@ -166,9 +187,10 @@ struct VolumeRepository: Sendable {
                 try run("rclone", "moveto", "--", path(pack), path("damaged/\(Files.lastComponent(pack))"))
             }
             try run("restic", "rebuild-index")
-            throw CommandFailure("\(damaged.count) files came back from \(folder) with other data")
+            return CommandFailure("\(damaged.count) files came back from \(folder) with other data")
         }
         try Files.write(packs.joined(separator: "\n") + "\n", to: list, mode: 0o600)
         try run("rclone", "copyto", "--", list, path(Self.verifiedFile))
+        return nil
     }
 }

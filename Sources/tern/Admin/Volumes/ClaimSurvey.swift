@@ -14,6 +14,7 @@ struct ClaimSurvey: Sendable {
         var placement: VolumePlacement? {
             volume.flatMap { $0["spec", "claimRef", "uid"]?.string == claim.uid ? VolumePlacement(of: $0) : nil }
         }
+        var isHalfRestored: Bool { placement?.hold.map { $0.until == nil } ?? false }
         var volumeName: String { volume?.name ?? "" }
         var size: String { claim["spec", "resources", "requests", "storage"]?.string ?? "1Gi" }
 
@@ -70,12 +71,22 @@ struct ClaimSurvey: Sendable {
         return entry.placement.flatMap { Self.isReady(nodes[$0.node]) ? nil : "\($0.node) is down" }
     }
 
-    /// Divides the entries so that the claims which a pod has in one `place` are in one group.
-    func groups(of chosen: [Entry], place: (Entry) -> String? = { $0.placement?.node }) -> [[Entry]] {
+    func hasPod(_ entry: Entry) -> Bool { pods.contains { Self.claims(of: $0).contains(entry.key) } }
+
+    /// Divides the entries so that the claims which a pod has in one `place` are in one group. Claims without a pod stay
+    /// with those that were `formerly` copied with them, because their next pod may start at any moment.
+    func groups(
+        of chosen: [Entry], formerly: CopyCatalog = CopyCatalog([]), place: (Entry) -> String? = { $0.placement?.node }
+    ) -> [[Entry]] {
         let byKey: [String: Entry] = Dictionary(chosen.map { ($0.key, $0) }) { first, _ in first }
         var members: [String: Set<String>] = Dictionary(uniqueKeysWithValues: byKey.keys.map { ($0, [$0]) })
-        for pod in pods {
-            let own: [Entry] = Self.claims(of: pod).compactMap { byKey[$0] }
+        let used: [Set<String>] = pods.map(Self.claims)
+        let idle: Set<String> = Set(byKey.keys).subtracting(used.joined())
+        let remembered: [Set<String>] = idle.compactMap { formerly.set(of: $0, at: nil) }.map {
+            idle.intersection($0.map(\.claim))
+        }
+        for keys in used + remembered {
+            let own: [Entry] = keys.compactMap { byKey[$0] }
             for neighbours in Dictionary(grouping: own, by: place).values {
                 let joined: Set<String> = Set(neighbours.flatMap { members[$0.key] ?? [] })
                 for key in joined { members[key] = joined }

@@ -22,11 +22,14 @@ struct StoredCopy: Hashable, Sendable {
     /// The size that the claim asks for.
     let size: String
     var isWhole: Bool = false
+    /// The `fsGroup` that leaves the modes of the files alone, for a volume that an earlier release has made.
+    var settledGroup: Int64?
 
     var seconds: Double { Double(milliseconds) / 1000 }
 
     var tags: [String] {
         ["claim=\(claim)", "lineage=\(lineage)", "set=\(set)", "of=\(setSize)", "at=\(milliseconds)", "size=\(size)"]
+            + (settledGroup.map { ["group=\($0)"] } ?? [])
     }
 }
 
@@ -43,7 +46,7 @@ extension StoredCopy {
         else { return nil }
         self.init(
             id: id, claim: claim, lineage: lineage, set: set, setSize: count, milliseconds: time, size: size,
-            isWhole: tags.contains(Self.wholeTag))
+            isWhole: tags.contains(Self.wholeTag), settledGroup: value("group").flatMap { Int64($0) })
     }
 
     func age(now: Double) -> String { Timestamp.humanDuration(max(0, now - seconds)) }

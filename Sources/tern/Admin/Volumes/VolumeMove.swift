@@ -45,7 +45,7 @@ package struct VolumeMove {
         }
         let group: [ClaimSurvey.Entry] = groups.first { $0.contains { $0.key == claim.key } } ?? [entry]
         let placements: [VolumePlacement] = group.compactMap(\.placement).sorted { $0.generation > $1.generation }
-        guard !placements.contains(where: { $0.hold.map { $0.until == nil } ?? false }) else {
+        guard !group.contains(where: \.isHalfRestored) else {
             throw CommandFailure("a restore of \(claim.key) was interrupted: repeat that first")
         }
         // An interrupted move can leave a pod's volumes on two nodes. The newest one is where it was going.
@@ -86,8 +86,9 @@ package struct VolumeMove {
             try await send()
         }
         try await VolumeSwitch(.move, sender.client, items, to: plan.target).run(into: receiver) {
-            try await sender.run(.copyStopped, request)
+            let result: JSON = try await sender.run(.copyStopped, request)
             try await send()
+            return result["settledGroups"] ?? [:]
         }
     }
 }

@@ -52,15 +52,20 @@ struct VolumeSwitch: Sendable {
         }
     }
 
-    /// Stops the pods, runs `lastPass`, and switches.
-    func run(into transfer: TransferClient, lastPass: () async throws -> Void = {}) async throws {
+    /// Stops the pods, runs `lastPass`, and switches. `lastPass` returns the `StoredCopy.settledGroup` of each volume, by
+    /// the volume's name.
+    func run(into transfer: TransferClient, lastPass: () async throws -> JSON) async throws {
         var renewal: Task<Void, Never>?
         do {
             try await beginHold()
             renewal = Task { await keepHolding() }
             try await stopPods()
-            try await lastPass()
-            for item in items { try await transfer.send(.offer, volume: item.volume.name, request(item)) }
+            let groups: JSON = try await lastPass()
+            for item in items {
+                var offer: JSON = request(item)
+                offer["settledGroup"] = groups[item.volume.name]
+                try await transfer.send(.offer, volume: item.volume.name, offer)
+            }
         } catch {
             renewal?.cancel()
             await renewal?.value
