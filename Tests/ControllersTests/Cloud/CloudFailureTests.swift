@@ -13,7 +13,7 @@ private struct FailingProvider: CloudProvider {
     }
 
     func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], choice: AddressChoice
+        _ service: JSON, nodes: [String], choice: BalancerChoice
     ) async throws(CloudError) -> [String]? {
         throw CloudError("down")
     }

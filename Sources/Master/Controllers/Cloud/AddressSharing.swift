@@ -65,9 +65,9 @@ package struct AddressSharing: Sendable {
     package func sharers(with key: String) -> [String] { (taken[key] ?? []).flatMap { holders[$0] ?? [] } }
 
     /// If two Services have one address and no longer fit, the older one keeps it.
-    package func choice(for key: String) -> AddressChoice {
+    package func choice(for key: String) -> BalancerChoice {
         let own: [String] = taken[key] ?? []
-        return AddressChoice(own: own) { [self] address in
+        return BalancerChoice(own: own) { [self] address in
             (holders[address] ?? []).contains { other in
                 let fits: Bool = offers[key].flatMap { offers[other].map($0.fits) } ?? false
                 return other != key && !fits && !(own.contains(address) && isOlder(key, than: other))

@@ -173,7 +173,7 @@ private struct CloudRound {
             memory.failed.services.insert(service.key)
             let text = "Error syncing load balancer: failed to ensure load balancer: \(error)"
             changes = [.event(service, warning: true, "SyncLoadBalancerFailed", text)]
-            let choice: AddressChoice = memory.sharing.choice(for: service.key)
+            let choice: BalancerChoice = memory.sharing.choice(for: service.key)
             let kept: [String] = choice.own.filter { !choice.isBarred($0) }
             if CloudPlan.needsLoadBalancer(service), kept != choice.own {
                 memory.sharing.assign(kept, to: service.key)

@@ -50,7 +50,7 @@ package struct StaticPoolProvider: CloudProvider {
 
     /// Chooses the Service's addresses.
     package func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], choice: AddressChoice
+        _ service: JSON, nodes: [String], choice: BalancerChoice
     )
         async throws(CloudError) -> [String]?
     {
@@ -79,7 +79,7 @@ package struct StaticPoolProvider: CloudProvider {
     /// Chooses the Service's address in one family: its `loadBalancerIP`, else its current address, else the first free
     /// address.
     private func chooseAddress(
-        _ family: IPFamily, requested: String, _ choice: AddressChoice
+        _ family: IPFamily, requested: String, _ choice: BalancerChoice
     ) throws(CloudError) -> String {
         let pool = pool[family] ?? []
         if IPAddress(requested)?.family == family {

@@ -49,7 +49,7 @@ package struct CloudError: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 /// The addresses that a Service has, and those that it may not get.
-package struct AddressChoice: Sendable {
+package struct BalancerChoice: Sendable {
     package let own: [String]
     /// Whether another Service has the address, and does not share it with this one.
     package let isBarred: @Sendable (String) -> Bool
@@ -70,7 +70,7 @@ package protocol CloudProvider: Sendable {
     /// Creates or updates the load balancer of a Service and returns its addresses, or nil if the provider has no load
     /// balancers.
     func ensureLoadBalancer(
-        _ service: JSON, nodes: [String], choice: AddressChoice
+        _ service: JSON, nodes: [String], choice: BalancerChoice
     ) async throws(CloudError)
         -> [String]?
     func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError)
