@@ -116,6 +116,11 @@ def single_faults(cluster: Cluster, browser: Browser, save: Callable[[str], None
         browser.expect(f"{leader}\nWrites stop")
         save("link-cut")
     browser.expect("All is well")
+    with dropped(cluster, "w2", "udp dport 8472"):
+        browser.expect("pod-network-unreachable")
+        browser.expect("Pod traffic fails between w1 and w2")
+        save("path-broken")
+    browser.expect("All is well")
     leader = cluster.leader()
     with killed(cluster, leader):
         browser.expect(f"master-down: {leader}")

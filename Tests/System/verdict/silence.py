@@ -4,12 +4,9 @@ The receiver of `tern notify` is a server of this program on the cluster's switc
 """
 
 import argparse
-import http.server
 import itertools
 import random
-import threading
 import time
-from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -17,10 +14,11 @@ from Tests.Support.Harness.api import PORT, Connection
 from Tests.Support.Harness.devcluster import address
 from Tests.Support.Harness.network import entered
 from Tests.Support.Harness.program import ENDINGS, exit_on_signal, exit_with, ignore_signals
+from Tests.Support.Harness.receiver import receive
 from Tests.Support.standing import objects
 from Tests.Support.standing.client import FAILED
 
-from .cluster import SWITCH_ADDRESS, Cluster, hide_mounts
+from .cluster import SWITCH_ADDRESS, hide_mounts
 from .parts import MASTERS, OUTSIDE
 from .rounds import Stage
 from .users import replicas
@@ -93,23 +91,6 @@ class Careless:
                     link.call("GET", maps)
 
 
-def receive(cluster: Cluster, on_message: Callable[[str], None]) -> None:
-    class Receiver(http.server.BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            on_message(self.rfile.read(int(self.headers["Content-Length"])).decode())
-            self.send_response(200)
-            self.send_header("Content-Length", "0")
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            """Only the messages are printed."""
-
-    with entered(cluster.network(OUTSIDE)):
-        server = http.server.ThreadingHTTPServer((SWITCH_ADDRESS, 0), Receiver)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    cluster.tern("notify", "enable", f"http://{SWITCH_ADDRESS}:{server.server_address[1]}/")
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(prog="silence", description=__doc__)
     parser.add_argument("--program", type=Path, default=Path(".build/debug/tern"))
@@ -122,7 +103,7 @@ def main() -> int:
     stage, messages = Stage(options.program), list[str]()
     try:
         stage.start() if options.busy else stage.cluster.start()
-        receive(stage.cluster, messages.append)
+        stage.cluster.tern("notify", "enable", receive(stage.cluster.network(OUTSIDE), SWITCH_ADDRESS, messages.append))
         if (tests := len(messages)) == 0:
             raise SystemExit("the test message of 'tern notify enable' has not arrived")
         careless, shown = Careless(stage, options.seed), tests
