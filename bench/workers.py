@@ -151,15 +151,18 @@ def together(cluster, runtime, count):
         print(f"{count} pods together: the runtime's calls {bare:.1f} s", flush=True)
         list(pool.map(runtime.remove, made))
     pods, before = Pods(cluster), cluster.memory()
+    masters = [process for process, host in cluster.servers().items() if host.startswith("m")]
+    busy = sum(map(cpu_seconds, masters))
     start = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda number: cluster.call("POST", PODS, pod(f"many-{number}")), range(count)))
     pods.wait(lambda: len(pods.ready) == count)
     whole = max(pods.ready.values()) - start
-    peak = cluster.memory()
+    peak, busy = cluster.memory(), sum(map(cpu_seconds, masters)) - busy
     time.sleep(65)  # The worker returns free memory once a minute.
-    print(f"{count} pods together: create until ready {whole:.1f} s; the worker's memory before {before:.0f}, right "
-          f"after {peak:.0f}, a minute later {cluster.memory():.0f} MiB", flush=True)
+    print(f"{count} pods together: create until ready {whole:.1f} s; processor time of the masters {busy:.1f} s; "
+          f"the worker's memory before {before:.0f}, right after {peak:.0f}, a minute later {cluster.memory():.0f} MiB",
+          flush=True)
     cluster.call("DELETE", PODS)
     pods.wait(lambda: not pods.present)
 

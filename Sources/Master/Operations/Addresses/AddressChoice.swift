@@ -2,7 +2,7 @@
 // kernel reaches the master that this machine joins, otherwise that of the default route's interface. No I/O.
 import API
 
-package struct BalancerChoice: Sendable {
+package struct AddressChoice: Sendable {
     /// An address with its network.
     package struct Candidate: Hashable, Sendable {
         package var interface: String
