@@ -134,5 +134,12 @@ class Restore:
     to: float
 
 
-Cause = Destruction | Drain | Removal | Deletion | Restore
+@dataclass(frozen=True)
+class Rewind:
+    """An administrator restores the database's volume from a copy that was made after that time."""
+
+    to: float
+
+
+Cause = Destruction | Drain | Removal | Deletion | Restore | Rewind
 Event = Look | Write | Beat | Files | Acceptance | Cause

@@ -26,6 +26,7 @@ from .history import (
     Pod,
     Removal,
     Restore,
+    Rewind,
     Write,
 )
 from .law import clock
@@ -35,6 +36,7 @@ TOLERATION_SECONDS: float = 300
 TAINT_LAG_SECONDS: float = 15
 # A writer that has been silent for so long, while another one wrote, has ended.
 SILENCE_SECONDS: float = 2
+REWOUND: str = "writes given up by the last restore of a volume"
 
 
 class Clause(StrEnum):
@@ -92,6 +94,17 @@ class Ledger:
                     f"{write.claim} answers on {write.node} without {len(lost)} writes, from number {lost[0]} to "
                     f"{lost[-1]}, and {reason}")
 
+    def give_up(self, write: Write, after: float) -> int:
+        """Forgets the writes after that time which an answer lacks, and returns their number."""
+        owed = self.owed[write.claim]
+        lost = [
+            number for number, each in owed.items()
+            if each.ended >= after and not any(first <= number <= last for first, last in write.held)
+        ]
+        for number in lost:
+            del owed[number]
+        return len(lost)
+
     def _clause_of(self, lost: Write) -> Clause | None:
         """The shared volume is on no node's disk."""
         times = [
@@ -134,6 +147,9 @@ class Checker:
             case Write():
                 self.counts[f"writes to {event.claim}"] += 1
                 self.last_writes[event.claim] = event.began
+                for cause in self.causes:
+                    if isinstance(cause, Rewind) and event.claim is Group.DATABASE:
+                        self.counts[REWOUND] += self.ledger.give_up(event, cause.to)
                 self.breaches += self.ledger.add(event)
             case Beat():
                 self._add_beat(event)

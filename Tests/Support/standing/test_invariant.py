@@ -17,6 +17,7 @@ from .history import (
     Pod,
     Removal,
     Restore,
+    Rewind,
     Write,
 )
 from .invariant import Checker, Clause
@@ -74,6 +75,13 @@ class LedgerTests(Case):
     def test_a_missing_write_is_reported_once(self) -> None:
         events = write(2, 20, (1, 2)), write(3, 21, (1, 1), (3, 3)), write(4, 22, (1, 1), (3, 4))
         self.assert_breaks(Clause.WRITES, "without 1 writes, from number 2", *events)
+
+    def test_a_restored_volume_keeps_the_writes_before_its_backup(self) -> None:
+        back = write(2, 16, (1, 2)), Rewind(15)
+        self.assert_holds(*back, write(3, 30, (1, 1), (3, 3)))
+        self.assert_breaks(Clause.WRITES, "without 1 writes, from number 1", *back, write(3, 30, (3, 3)))
+        shared = write(2, 16, (1, 2), claim=Group.WRITER), write(3, 30, (1, 1), (3, 3), claim=Group.WRITER)
+        self.assert_breaks(Clause.WRITES, "from number 2", Rewind(15), *shared)
 
     def test_an_answer_must_have_its_own_write(self) -> None:
         self.assert_breaks(Clause.WRITES, "from number 2", write(2, 20, (1, 1)))

@@ -1,7 +1,7 @@
 # `make test-install WHAT=year`, `routine`, `rented` or `manual`: installs the package's dependencies once, and hands over
 # to the program in the folder of that name.
 # shellcheck shell=sh disable=SC2154 # run.sh sources this while it has the lock of the bare system
-[ "$script" = year ] || sh scripts/packages.sh "$script"
+sh scripts/packages.sh "$script"
 prepared=$base-year more=
 [ "$script" != rented ] || prepared=$base-rented more="cloud-init openssh-server nftables wireguard-go wireguard-tools"
 [ "$script" != manual ] || prepared=$base-manual more="curl etcd-client openssh-server openssl wireguard-go wireguard-tools"
@@ -16,10 +16,10 @@ if [ ! -d "$prepared" ]; then
     || fail "the package cannot be installed: see $work/prepare.log"
   mv "$prepared.part" "$prepared"
 fi
-if [ "$script" = year ] && [ ! -e "$prepared/usr/bin/wireguard-go" ]; then
+if [ "$script" = year ] && { [ ! -e "$prepared/usr/bin/wireguard-go" ] || [ ! -e "$prepared/usr/bin/restic" ]; }; then
   chroot "$prepared" sh -ec 'mkdir -p /var/cache/apt/archives/partial; apt-get update
-    apt-get install -y --no-install-recommends wireguard-tools wireguard-go
-    rm -rf /var/cache/apt /var/lib/apt/lists' >"$work/prepare.log" 2>&1 || fail "no WireGuard: see $work/prepare.log"
+    apt-get install -y --no-install-recommends wireguard-tools wireguard-go restic
+    rm -rf /var/cache/apt /var/lib/apt/lists' >"$work/prepare.log" 2>&1 || fail "no WireGuard or restic: see $work/prepare.log"
 fi
 exec 9>&-
 export PYTHONPATH="$PWD"

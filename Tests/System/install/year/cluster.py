@@ -85,6 +85,7 @@ class Cluster:
         self.has_generations: bool = True  # releases without them lack `tern config`, `remove` and `replace` too
         self.yes: str = " --yes"  # empty for a release whose commands lack the flag
         self.has_turn: bool = True  # releases without it lack `tern reboot` too
+        self.has_transfers: bool = True  # whether the release backs up, restores and moves volumes
         self.reboots: list[str] = []  # the machines that have rebooted in this step
         self.excused: str = ""  # a master that has lost its power so recently that planned work cannot know
 
@@ -109,6 +110,7 @@ class Cluster:
         self.has_generations = "--original-is-gone" in self["m1"].run("tern restore --help").output
         self.yes = " --yes" if "--yes" in self["m1"].run("tern restore --help").output else ""
         self.has_turn = "resume" in self["m1"].run("tern turn --help").output
+        self.has_transfers = "--stop-first" in self["m1"].run("tern volume move --help").output
 
     def moment(self) -> Moment:
         authority = (self[self.desk].root / "var/lib/tern/pki/ca.crt").read_text()

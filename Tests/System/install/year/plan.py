@@ -35,6 +35,13 @@ class Kind(StrEnum):
     RIVALS = auto()
     HANGUP = auto()
     ORPHAN = auto()
+    COPY = auto()
+    REWIND = auto()
+    MOVE = auto()
+
+    @property
+    def needs_transfers(self) -> bool:
+        return self in (Kind.COPY, Kind.REWIND, Kind.MOVE)
 
     @property
     def needs_turn(self) -> bool:

@@ -10,7 +10,7 @@ from Tests.Support.Harness.machines import together
 from Tests.Support.standing.history import Acceptance, Destruction, Drain, Group, Removal
 
 from ..machines import SHARED, WORK, Machine, add_package, clear_packets, copy_disk, host, watch_switch
-from . import data, load, outages, planned
+from . import data, load, outages, planned, volumes
 from .api import API, CORE
 from .cluster import SHARED_ADDRESS, Cluster, Law, Moment, eventually, join_command
 from .laws import is_named, one_master_at_a_time, require, setting_holds, settle, turn_is_free
@@ -64,6 +64,9 @@ def take(cluster: Cluster, step: Step) -> None:
     cluster.record(f"## {step}")
     if step.kind.needs_turn and not cluster.has_turn:
         cluster.record("# this release has no turn, so the step is left out")
+        return
+    if step.kind.needs_transfers and not cluster.has_transfers:
+        cluster.record("# this release copies no volumes, so the step is left out")
         return
     if step.kind in (Kind.RESTORE, Kind.REBUILD, Kind.RECOVER, Kind.REMOVE, Kind.ADDRESS):
         cluster.snapshot = None
@@ -378,4 +381,7 @@ ACTIONS: dict[Kind, Callable[[Cluster, Step], None]] = {
     Kind.RIVALS: planned.rivals,
     Kind.HANGUP: planned.hangup,
     Kind.ORPHAN: planned.orphan,
+    Kind.COPY: volumes.copy,
+    Kind.REWIND: volumes.rewind,
+    Kind.MOVE: volumes.move,
 }
