@@ -13,8 +13,9 @@ applications_image() { # FILE
 }
 
 application() { # KIND NAME NODE SCRIPT CLAIM...: one replica with the claim NAME-CLAIM at /CLAIM
-  kind=$1 app=$2 home=$3 text=$4 mounts='' claims='' strategy='strategy: {type: Recreate}'; shift 4
+  kind=$1 app=$2 home=$3 text=$4 mounts='' claims='' strategy='strategy: {type: Recreate}' probe=''; shift 4
   [ "$kind" = Deployment ] || strategy=
+  case $text in *httpd*) probe='livenessProbe: {httpGet: {port: 8080}, initialDelaySeconds: 5, periodSeconds: 1, timeoutSeconds: 3, failureThreshold: 1}' ;; esac
   for part; do
     mounts="$mounts {name: $part, mountPath: /$part},"
     claims="$claims {name: $part, persistentVolumeClaim: {claimName: $app-$part}},"
@@ -42,6 +43,7 @@ spec:
       - name: app
         image: example.com/apps:1
         volumeMounts: [$mounts]
+        $probe
         command: [/bin/sh, -ec]
         args:
         - |
@@ -79,8 +81,8 @@ sqlite() { # NAME NODE: it maps the index of its log into memory
 while :; do echo \"$transaction select max(n) from ledger;\"; sleep 0.03; done | sqlite3 -bail /data/db" data
 }
 
-tree() { # NAME NODE: each step renames a new file into a tree of many
-  application Deployment "$1" "$2" "cd /data
+tree() { # NAME NODE: each step renames a new file into a tree of many. One failed probe restarts it
+  application Deployment "$1" "$2" "echo >/tmp/index.html; httpd -p 8080 -h /tmp; cd /data
 if [ ! -e made ]; then
   mkdir -p \$(seq 0 99) ledger
   awk 'BEGIN { for (i = 0; i < $files; i++) { f = i % 100 \"/\" i; print i >f; close(f) } }'
