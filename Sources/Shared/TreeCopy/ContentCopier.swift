@@ -19,13 +19,15 @@ final class ContentCopier {
 
     /// `progress` gets the size of each block, and ends the copy by throwing.
     func copy(_ source: TreeFile, size: Int, to target: TreeFile, progress: (Int) throws -> Void) throws {
-        let former: Int = min(size, try target.status().st_size)
-        try target.checked("truncate", ftruncate(target.descriptor, former))
+        let length: Int = try target.status().st_size
+        let former: Int = min(size, length)
+        // ext4 writes a file to the disk when it is closed after a truncation to zero, even if it was empty.
+        if length > size { try target.checked("truncate", ftruncate(target.descriptor, size)) }
         if tern_clone_file(source.descriptor, target.descriptor) == 0 { return try progress(size) }
         guard [EOPNOTSUPP, EXDEV, EINVAL, ENOTTY, ENOSYS].contains(errno) else {
             throw FileError("clone in", target.file.path)
         }
-        try target.checked("truncate", ftruncate(target.descriptor, size))
+        if length < size { try target.checked("truncate", ftruncate(target.descriptor, size)) }
         var offset: Int = 0
         while true {
             // A hole of the source must overwrite what the target has there.
