@@ -12,7 +12,7 @@ struct TrialPodTableTests {
     @Test func `only a probe reaches the trial pod, and it notices that large packets are dropped`() throws {
         let node = try TestNode(pods: ["10.244.1.2"])
         let address = try #require(IPAddress(TestNode.address))
-        func attempt(isProbe: Bool) throws -> (ending: PathAttempt.Ending?, isConnected: Bool) {
+        @Sendable func attempt(isProbe: Bool) throws -> (ending: PathAttempt.Ending?, isConnected: Bool) {
             try node.inside(.outside) {
                 let attempt = PathAttempt(to: address, port: 30001, .fullPacket, isForTrialPod: isProbe)
                 PathAttempt.wait(for: [[attempt]], limit: .seconds(2))
