@@ -93,7 +93,9 @@ rounds() {
     # shellcheck disable=SC2086 # a list
     note_writes $databases
     tern offsite run >"$work/run.out"
-    for app in $databases; do check_copy "$app" "$(noted "$app")"; done
+    checkers=
+    for app in $databases; do check_copy "$app" "$(noted "$app")" & checkers="$checkers $!"; done
+    for checker in $checkers; do wait "$checker"; done
     step "backup $round is whole; pauses in ms:$(awk '/-data,/ { printf " %s %s", $2, $8 }' "$work/run.out")"
   done
   [ "$(copy_count tree-data)" = "$before" ] || fail "a claim that is left out has other copies now"
@@ -155,7 +157,7 @@ remote_faults() {
   wait "$damager"
   inside lite-ext4 'head -c 150000000 /dev/urandom >/data/noise'
   mount -o "remount,size=$(($(df --output=used "$far" | tail -n 1) + 3000))k" "$far"
-  refused 'no space is left' tern offsite run
+  refused 'refuses an upload' tern offsite run
   mount -o remount,size=2G "$far"
   kill "$(cat "$work/far.helper")"; refused 'refuses the connection' tern offsite run; serve
   [ "$(copy_count lite-ext4-data)" = "$before" ] || fail "a failed backup has changed the copies"

@@ -10,7 +10,7 @@ enum OffsiteCause {
         (["i/o timeout", "no route to host", "network is unreachable"], "the remote does not answer"),
         (["x509:"], "the remote's certificate is not trusted"),
         (["read-only file system"], "read-only file system"),
-        (["no space left", "quota exceeded"], "no space is left"),
+        (["no space left", "quota exceeded", "remaining disk space"], "no space is left"),
         (
             [
                 "permission denied", "accessdenied", "forbidden", "unauthorized", "invalidaccesskeyid",
@@ -20,7 +20,8 @@ enum OffsiteCause {
         ),
         (["directory not found", "object not found", "nosuchbucket"], "the folder or file does not exist"),
         (["already locked"], "another backup has the repository locked, or has died within the last 30 minutes"),
-        (["no identity matched"], "the private key does not fit")
+        (["no identity matched"], "the private key does not fit"),
+        (["post request"], "the remote refuses an upload, perhaps because it is full")
     ]
 
     static func words(for output: String, status: Int32) -> String {
