@@ -113,8 +113,8 @@ pause_faults() {
   find_files="files=\$(find /sys/fs/cgroup -path '*pod$uid*' -name freezer.state -o -path '*pod$uid*' -name cgroup.freeze)"
   tern offsite run >"$work/run.out" 2>&1 & runner=$!
   on three timeout 300 sh -c "$find_files; trap 'fsfreeze -u $volumes' EXIT; trap exit TERM
-    until $is_paused; do sleep 0.05; done; fsfreeze -f $volumes; sleep 1; $is_paused || exit 1
-    while $is_paused; do sleep 0.5; done" || fail "the pause was missed, or has not ended"
+    until $is_paused; do sleep 0.05; done; fsfreeze -f $volumes & sleep 2; $is_paused; was=\$?; wait
+    while $is_paused; do sleep 0.5; done; exit \$was" || fail "the pause was missed, or has not ended"
   wait "$runner" || fail "the backup has not tried again: $(cat "$work/run.out")"
   [ "$(restarts tree)" = "$before" ] || fail "a probe has failed during the pause"
 
