@@ -183,6 +183,8 @@ package struct MachineRemoval {
     private func removeLost(_ roster: ClusterRoster, _ cluster: ClusterMachines) async throws {
         if let node = roster.node(name) {
             for loss in try await NodeDrain(node, cluster.connection.client).losses() { printError("warning: \(loss)") }
+            let survey: ClaimSurvey = try await ClaimSurvey(cluster.connection.client)
+            for line in survey.offer(for: node.name, isLost: true, now: Timestamp.nowSeconds()) { printLine(line) }
         }
         try consent.obtain(
             "\(name) leaves the cluster. Make sure that it is off: its pods start elsewhere, also stateful ones.")
