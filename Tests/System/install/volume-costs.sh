@@ -14,10 +14,12 @@ measure() { # TITLE COMMAND...
   title=$1; shift; sync
   idle=$(anonymous_memory) used=$(processor_seconds) start=$(date +%s.%N)
   while :; do anonymous_memory; sleep 0.5; done >"$work/memory" & sampler=$!
-  "$@" >"$work/run.out" 2>&1 || { kill "$sampler"; fail "$title: $(cat "$work/run.out")"; }
+  ("$@" >"$work/run.out" 2>&1 && times >"$work/times") || { kill "$sampler"; fail "$title: $(cat "$work/run.out")"; }
   kill "$sampler"
+  # A command that enters the machine stays outside its cgroup.
+  own=$(awk -F '[ms ]' 'NR == 2 { print $1 * 60 + $2 + $4 * 60 + $5 }' "$work/times")
   echo "$start $(date +%s.%N) $used $(processor_seconds) $idle $(sort -n "$work/memory" | tail -n 1) $(cat /proc/loadavg)" \
-    | awk -v title="$title" '{ printf "%s: %.1f s, %.1f s of CPU, %d MiB more, load %s\n", title, $2 - $1, $4 - $3, ($6 - $5) / 1024, $7 }'
+    | awk -v title="$title" -v own="$own" '{ printf "%s: %.1f s, %.1f s of CPU, %d MiB more, load %s\n", title, $2 - $1, $4 - $3 + own, ($6 - $5) / 1024, $7 }'
 }
 
 bare() { on one env RCLONE_CONFIG=/opt/rclone.conf RESTIC_PASSWORD=bare restic -q -r rclone:far:bare "$@"; }
