@@ -240,4 +240,14 @@ extension ScriptedClient.State {
         #expect(values.set("k1", nil) == ["red"])
         #expect(values.values("red").isEmpty && values.keys == ["k2"])
     }
+
+    @Test func `an entry has the same values as a search, in the same order`() {
+        var values = IndexedValues<[String]> { Array($0.dropFirst()) }
+        for step in 0..<2000 {
+            let key = "k\(step * 7919 % 101)"
+            _ = values.set(key, step % 5 == 0 ? nil : [key, "e\(step % 3)", "e\(step % 4)"])
+            let entry = "e\(step % 2)"
+            #expect(values.values(entry) == values.all { $0.contains(entry) })
+        }
+    }
 }

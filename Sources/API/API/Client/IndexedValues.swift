@@ -5,8 +5,8 @@
 package struct IndexedValues<Value: Sendable>: Sendable {
     package private(set) var byKey: [String: Value] = [:]
     /// The keys of the values under each index entry. An entry is any string to look values up by, such as a node's
-    /// name.
-    private var index: [String: Set<String>] = [:]
+    /// name. The keys are kept in order, because an entry is read more often than it changes.
+    private var index: [String: [String]] = [:]
     private let entries: (@Sendable (Value) -> [String])?
 
     /// `entries` returns the index entries of a value. Without it there is no index.
@@ -31,7 +31,18 @@ package struct IndexedValues<Value: Sendable>: Sendable {
         values(entries.map { index[$0] ?? [] }.min { $0.count < $1.count } ?? [])
     }
 
-    private func values(_ keys: Set<String>) -> [Value] { keys.sorted().compactMap { byKey[$0] } }
+    private func values(_ keys: [String]) -> [Value] { keys.compactMap { byKey[$0] } }
+
+    /// Adds the key to the sorted keys, or removes it.
+    private static func set(_ key: String, isMember: Bool, in keys: inout [String]) {
+        var (low, high): (Int, Int) = (0, keys.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if keys[middle] < key { low = middle + 1 } else { high = middle }
+        }
+        guard isMember != (low < keys.count && keys[low] == key) else { return }
+        if isMember { keys.insert(key, at: low) } else { keys.remove(at: low) }
+    }
 
     /// Sets the value of a key, or removes the key if `value` is nil. Returns the previous value.
     package mutating func set(_ key: String, _ value: Value?) -> Value? {
@@ -40,10 +51,12 @@ package struct IndexedValues<Value: Sendable>: Sendable {
         let (oldEntries, newEntries) = (old.map(entries) ?? [], value.map(entries) ?? [])
         if oldEntries == newEntries { return old }
         for entry in Self.entries(oldEntries, without: newEntries) {
-            index[entry]?.remove(key)
+            Self.set(key, isMember: false, in: &index[entry, default: []])
             if index[entry]?.isEmpty == true { index[entry] = nil }
         }
-        for entry in Self.entries(newEntries, without: oldEntries) { index[entry, default: []].insert(key) }
+        for entry in Self.entries(newEntries, without: oldEntries) {
+            Self.set(key, isMember: true, in: &index[entry, default: []])
+        }
         return old
     }
 
