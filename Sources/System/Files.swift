@@ -264,10 +264,12 @@ package enum Files {
     /// The paths begin with `directory`, also if it has symbolic links, which the kernel's list has resolved.
     package static func mountPoints(below directory: String) throws(FileError) -> [String] {
         let prefix = ((realPath(directory) ?? directory) + "/").utf8
-        return try text("/proc/self/mountinfo").utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
+        return try Array(text("/proc/self/mountinfo").utf8).split(separator: UInt8(ascii: "\n")).compactMap { line in
             // The fifth field is the mount point. The fourth may be a pod's subPath, whose end can join the space.
-            let fields = line.split(separator: UInt8(ascii: " "))
-            guard fields.count > 4 else { return nil }
+            let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 5)
+            guard fields.count > 4, fields[4].starts(with: prefix) || fields[4].contains(UInt8(ascii: "\\")) else {
+                return nil
+            }
             let path = unescapingOctal(String(decoding: fields[4], as: UTF8.self)[...])
             guard path.utf8.starts(with: prefix) else { return nil }
             return directory + "/" + String(decoding: path.utf8.dropFirst(prefix.count), as: UTF8.self)
