@@ -64,7 +64,7 @@ struct NetworkPolicyTests {
         let large = policy(["ingress": [["from": .array(blocks)]]], namespace: "other")
         let plan = PolicyPlan([large, policy(["ingress": [["from": [blocks[0]]]]])], Self.peers)
         let node = try #require(plan.firewalls["w1"])
-        #expect(plan.closedNamespaces == ["other"] && node.fitsConfigMap)
+        #expect(plan.closedNamespaces == ["other"] && PodFirewall.fitsConfigMap(node.data))
         #expect(node.pods["10.244.0.9"] == PodFirewall.Pod(ingress: []))
         #expect(node.pods["10.244.0.2"]?.ingress == [0] && node.rules[0].peers == ["172.100.0.0/32"])
     }

@@ -92,12 +92,18 @@ extension PodFirewall {
         }
         // `key` is the JSON member that receives the dictionary's key: an address or a pod ID.
         func encodePods(_ pods: [String: Pod], by key: String) -> JSON {
-            .array(
+            // Most pods have the same rules as the previous one.
+            var last: (pod: Pod, members: [JSONObject.Member])?
+            return .array(
                 pods.sorted { $0.key < $1.key }.map { name, pod -> JSON in
-                    var json: JSON = [key: .string(name)]
-                    json["ingress"] = pod.ingress.map { .array($0.map { .int(Int64($0)) }) }
-                    json["egress"] = pod.egress.map { .array($0.map { .int(Int64($0)) }) }
-                    return json
+                    if last?.pod != pod {
+                        var json: JSON = [:]
+                        json["ingress"] = pod.ingress.map { .array($0.map { .int(Int64($0)) }) }
+                        json["egress"] = pod.egress.map { .array($0.map { .int(Int64($0)) }) }
+                        last = (pod, json.object?.members ?? [])
+                    }
+                    let first: JSONObject.Member = JSONObject.Member(key: key, value: .string(name))
+                    return .object(JSONObject(uniqueMembers: [first] + (last?.members ?? [])))
                 })
         }
         var document: JSON = ["sets": .array(peerSets), "rules": .array(rules), "pods": encodePods(pods, by: "address")]
@@ -106,17 +112,11 @@ extension PodFirewall {
     }
 
     /// The size of `data`, as the limit on ConfigMaps counts it.
-    package var byteCount: Int { Self.dataKey.utf8.count + (data[Self.dataKey]?.string?.utf8.count ?? 0) }
-
-    package var fitsConfigMap: Bool {
-        // An upper bound spares most firewalls the encoding: no address, port or index takes more than 64 bytes.
-        var items: Int = 1
-        for rule in rules { items += 1 + rule.except.count + (rule.peers ?? []).count + (rule.ports ?? []).count }
-        for list in [pods, named ?? [:]] {
-            for (key, pod) in list { items += key.utf8.count + (pod.ingress ?? []).count + (pod.egress ?? []).count }
-        }
-        return items * 64 <= Self.bytesMax || byteCount <= Self.bytesMax
+    package static func byteCount(of data: JSON) -> Int {
+        dataKey.utf8.count + (data[dataKey]?.string?.utf8.count ?? 0)
     }
+
+    package static func fitsConfigMap(_ data: JSON) -> Bool { byteCount(of: data) <= bytesMax }
 
     /// Parses a ConfigMap; nil if it contains no firewall. A rule that cannot be read allows nothing.
     package init?(_ configMap: JSON) {

@@ -12,8 +12,6 @@ package struct PolicyPlan: Sendable {
         var pods: MatchSelector
     }
 
-    private static let surelyFittingBytes: Int = 1_000_000
-
     private var peers: PolicyPeers = PolicyPeers()
     /// The entries of `peers.pods`, by the key under which they were set.
     private var podsByKey: [String: [PolicyPod]] = [:]
@@ -141,15 +139,14 @@ package struct PolicyPlan: Sendable {
         }
         var result = Self.joined(own)
         var encoded: JSON = result.data
-        // The check encodes a large firewall again, so one that is far from the limit skips it.
-        if encoded.stringMap.values.contains(where: { $0.utf8.count > Self.surelyFittingBytes }), !result.fitsConfigMap
-        {
-            for (_, namespace) in own.map({ ($0.value.byteCount, $0.key) }).sorted(by: >) where !result.fitsConfigMap {
+        if !PodFirewall.fitsConfigMap(encoded) {
+            let largestFirst = own.map { (PodFirewall.byteCount(of: $0.value.data), $0.key) }.sorted(by: >)
+            for (_, namespace) in largestFirst where !PodFirewall.fitsConfigMap(encoded) {
                 closedByNode[node, default: []].insert(namespace)
                 own[namespace]?.rules = []
                 result = Self.joined(own)
+                encoded = result.data
             }
-            encoded = result.data
         }
         firewalls[node] = result
         data[node] = encoded
