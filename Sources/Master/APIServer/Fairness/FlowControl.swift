@@ -47,6 +47,8 @@ final class FlowControl: Sendable {
 
     let seats: Int
     private let currentPlan = Mutex(FlowPlan(routes: [], levels: []))
+    /// The stored FlowSchemas by name.
+    private let stored: Mutex<(cursor: ChangeCursor, schemas: [String: FlowSchemaRules])> = Mutex((ChangeCursor(), [:]))
     private let lastFairFraction = Mutex(0.0)
     private let isReloadScheduled = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
@@ -54,7 +56,7 @@ final class FlowControl: Sendable {
     /// `seats` is the total for all priority levels. The default objects apply until the store is read.
     init(seats: Int) {
         self.seats = seats
-        replace(levels: [], schemas: [])
+        replace(levels: [], schemas: [:])
     }
 
     var plan: FlowPlan { currentPlan.withLock { $0 } }
@@ -62,12 +64,10 @@ final class FlowControl: Sendable {
     var fairFraction: Double { lastFairFraction.withLock { $0 } }
 
     /// Rebuilds the plan from these PriorityLevelConfigurations and FlowSchemas.
-    func replace(levels: [JSON], schemas: [JSON]) {
+    func replace(levels: [JSON], schemas: [String: FlowSchemaRules]) {
         let isStoreEmpty = levels.isEmpty && schemas.isEmpty
-        let settings = Self.addingDefaults(levels, with: FlowDefaults.levelObjects, isStoreEmpty).map {
-            LevelSettings($0)
-        }
-        .sorted { $0.name < $1.name }
+        let settings = (levels + Self.missing(FlowDefaults.levelObjects, among: Set(levels.map(\.name)), isStoreEmpty))
+            .map { LevelSettings($0) }.sorted { $0.name < $1.name }
         let limits = SeatLimits.of(settings, seats: seats)
         let old = plan
         var levels: [FlowLevel] = []
@@ -79,17 +79,14 @@ final class FlowControl: Sendable {
         }
         let byName = Dictionary(zip(settings.map(\.name), zip(levels, settings)), uniquingKeysWith: { $1 })
         // A schema that keeps its level also keeps its counters.
-        let counts = Dictionary(
-            old.routes.map { ("\($0.level.name)/\($0.rules.name)", $0.counts) }, uniquingKeysWith: { $1 })
-        let routes = Self.addingDefaults(schemas, with: FlowDefaults.schemaObjects, isStoreEmpty).map {
-            FlowSchemaRules($0)
-        }
-        .sorted { ($0.precedence, $0.name) < ($1.precedence, $1.name) }
-        .compactMap { rules -> FlowRoute? in
+        let oldRoutes = Dictionary(old.routes.lazy.map { ($0.rules.name, $0) }, uniquingKeysWith: { $1 })
+        let defaults: [JSON] = Self.missing(FlowDefaults.schemaObjects, among: schemas.keys, isStoreEmpty)
+        let routes = (schemas.values + defaults.map { FlowSchemaRules($0) }).compactMap { rules -> FlowRoute? in
             guard let (level, settings) = byName[rules.level] else { return nil }
-            return FlowRoute(
-                rules, level, settings, counts["\(level.name)/\(rules.name)"] ?? FlowCounts())
+            let counts: FlowCounts? = oldRoutes[rules.name].flatMap { $0.level.name == level.name ? $0.counts : nil }
+            return FlowRoute(rules, level, settings, counts ?? FlowCounts())
         }
+        .sorted { ($0.rules.precedence, $0.rules.name) < ($1.rules.precedence, $1.rules.name) }
         // A deleted level that still has requests is retired: it serves them, takes no new ones, and
         // `redistributeSeats` drops it once it is idle.
         let retired = old.levels.filter { byName[$0.name] == nil && !$0.report.isIdle }
@@ -97,14 +94,12 @@ final class FlowControl: Sendable {
         currentPlan.withLock { $0 = FlowPlan(routes: routes, levels: levels + retired) }
     }
 
-    /// Adds the mandatory objects `exempt` and `catch-all` if they are missing. If the store has no flow control
-    /// objects at all (`isStoreEmpty`), adds all default objects.
-    private static func addingDefaults(_ objects: [JSON], with defaults: [JSON], _ isStoreEmpty: Bool) -> [JSON] {
-        let names = Set(objects.map(\.name))
-        return objects
-            + defaults.filter {
-                !names.contains($0.name) && (isStoreEmpty || ["exempt", "catch-all"].contains($0.name))
-            }
+    /// The mandatory objects `exempt` and `catch-all` if they are missing. If the store has no flow control objects at
+    /// all (`isStoreEmpty`), all default objects.
+    private static func missing(
+        _ defaults: [JSON], among names: some Collection<String>, _ isStoreEmpty: Bool
+    ) -> [JSON] {
+        defaults.filter { isStoreEmpty || (["exempt", "catch-all"].contains($0.name) && !names.contains($0.name)) }
     }
 
     /// Adjusts the seats of all levels to their demand.
@@ -173,9 +168,12 @@ extension FlowControl {
     }
 
     private func reload(_ objects: ResourceStore) {
-        let reader = objects.reader()
-        replace(
-            levels: reader.list(FlowDefaults.levels, namespace: nil),
-            schemas: reader.list(FlowDefaults.schemas, namespace: nil))
+        stored.withLock { stored in
+            let reader = objects.reader()
+            for (name, schema) in reader.changes(of: FlowDefaults.schemas, since: &stored.cursor) ?? [] {
+                stored.schemas[name] = schema.map { FlowSchemaRules($0) }
+            }
+            replace(levels: reader.list(FlowDefaults.levels, namespace: nil), schemas: stored.schemas)
+        }
     }
 }
