@@ -24,8 +24,8 @@ struct DisruptionLoops: ControllerArea {
                 DisruptionPlan.changes(budget, pods: pods, others: others, now: leader.now()) {
                     ownerSizes[$0] ?? .success(nil)
                 })
-            // Retry on a timer, because no cache event reports when an owner's replica count becomes available.
-            if ownerSizes.values.contains(where: { $0.isUnknown }) {
+            // No cache event reports the size of a custom controller, nor that of one whose template has other labels.
+            if !ownerSizes.isEmpty {
                 result.requeueAfter = min(result.requeueAfter ?? .max, Self.retryMilliseconds)
             }
             return result
@@ -36,13 +36,22 @@ struct DisruptionLoops: ControllerArea {
         caches.disruptionBudgets.onChange { [budgets] key, _, new in
             if new != nil { budgets.enqueue(key, forOutput: new, of: .podDisruptionBudgets) }
         }
-        caches.pods.onChange { [caches, budgets] _, old, new in
+        caches.pods.onChange { [self] _, old, new in
             if Self.isIrrelevantUpdate(old, new) { return }
-            for pod in [old, new].compactMap({ $0 }) {
-                for budget in caches.disruptionBudgets.maybeSelecting(pod.labels, in: pod.namespace)
-                where MatchSelector(budget["spec", "selector"]).matches(pod.labels) { budgets.enqueue(budget.key) }
+            for pod in [old, new].compactMap({ $0 }) { enqueueBudgets(selecting: pod.labels, in: pod.namespace) }
+        }
+        // A controller that is scaled may get no new pod, as under a full quota.
+        for cache in [caches.deployments, caches.replicaSets, caches.statefulSets, caches.replicationControllers] {
+            cache.onChange { [self] _, old, new in
+                guard let owner = new ?? old, old?["spec", "replicas"] != new?["spec", "replicas"] else { return }
+                enqueueBudgets(selecting: owner["spec", "template"]?.labels ?? [:], in: owner.namespace)
             }
         }
+    }
+
+    private func enqueueBudgets(selecting labels: [String: String], in namespace: String) {
+        for budget in caches.disruptionBudgets.maybeSelecting(labels, in: namespace)
+        where MatchSelector(budget["spec", "selector"]).matches(labels) { budgets.enqueue(budget.key) }
     }
 
     /// Whether a pod update changes none of the fields that affect a budget.
@@ -52,9 +61,4 @@ struct DisruptionLoops: ControllerArea {
             && old.isBeingDeleted == new.isBeingDeleted && old.isFinished == new.isFinished && old.owner == new.owner
             && old.originals == new.originals
     }
-}
-
-extension Result<ControllerScale?, DisruptionPlan.Failure> {
-    /// Whether the lookup failed or found no controller.
-    fileprivate var isUnknown: Bool { if case .success(.some) = self { false } else { true } }
 }
