@@ -135,6 +135,12 @@ struct CloudTests {
         guard case .update(_, let free, nil)? = released.last else { Issue.record("no update"); return }
         #expect(free.finalizers.isEmpty && free.annotations.isEmpty && CloudPlan.addresses(of: free).isEmpty)
         #expect(released.count == 2 && AnnouncedAddress.textInStatus(of: free) == nil)
+        // A Service that another finalizer keeps must not show an address that another one gets.
+        var kept = served
+        kept["metadata", "deletionTimestamp"] = "2026-01-31T12:00:00Z"
+        #expect(writes(CloudPlan.release(kept)).count == 1)
+        kept["metadata", "finalizers"] = .array((kept.finalizers + ["foregroundDeletion"]).map(JSON.string))
+        #expect(writes(CloudPlan.release(kept)).count == 2)
     }
 
     @Test func `an address that was allocated counts as taken before the Service shows it`() {

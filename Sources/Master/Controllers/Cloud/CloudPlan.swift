@@ -109,7 +109,8 @@ package enum CloudPlan {
         var released = service
         var changes: [Change] = []
         let hasStatus: Bool = !addresses(of: service).isEmpty || AnnouncedAddress.textInStatus(of: service) != nil
-        if !service.isBeingDeleted && hasStatus {
+        let outlivesRelease: Bool = !service.isBeingDeleted || service.finalizers != [finalizer]
+        if outlivesRelease && hasStatus {
             released["status", "loadBalancer"] = [:]
             Announcement.unneeded.setCondition(of: &released, [], now: 0)
             changes.append(.updateStatus(.services, released))
