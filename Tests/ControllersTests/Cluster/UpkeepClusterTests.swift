@@ -48,6 +48,39 @@ struct UpkeepClusterTests {
         }
     }
 
+    @Test func `a quota keeps the count of one kind while another changes`() async throws {
+        try await withPod(["terminationGracePeriodSeconds": 0]) { cluster, _ in
+            let hard: JSON = ["pods": "9", "secrets": "9"]
+            _ = try await cluster.make(.resourceQuotas, ["metadata": ["name": "a"], "spec": ["hard": hard]])
+            try await until(cluster, .resourceQuotas) { $0["status", "used", "pods"] == "1" }
+            _ = try await cluster.make(.secrets, ["metadata": ["name": "a"]])
+            try await cluster.client.delete(.pods, namespace: "default", name: "a", DeleteOptions())
+            try await until(cluster, .resourceQuotas) { $0["status", "used"] == ["pods": "0", "secrets": "1"] }
+            try await cluster.client.delete(.secrets, namespace: "default", name: "a", DeleteOptions())
+            try await until(cluster, .resourceQuotas) { $0["status", "used"] == ["pods": "0", "secrets": "0"] }
+        }
+    }
+
+    @Test func `a budget follows a scaling that creates no pod`() async throws {
+        try await withPod { cluster, _ in
+            let selector: JSON = ["matchLabels": ["app": "b"]]
+            let template: JSON = [
+                "metadata": ["labels": ["app": "b"]], "spec": ["containers": [["name": "c", "image": "i"]]]
+            ]
+            let spec: JSON = ["replicas": 1, "selector": selector, "template": template]
+            _ = try await cluster.make(.replicaSets, ["metadata": ["name": "a"], "spec": spec])
+            _ = try await cluster.make(
+                .podDisruptionBudgets, ["metadata": ["name": "a"], "spec": ["selector": selector, "maxUnavailable": 1]])
+            try await until(cluster, .podDisruptionBudgets) { $0["status", "expectedPods"] == 1 }
+            _ = try await cluster.make(.resourceQuotas, ["metadata": ["name": "a"], "spec": ["hard": ["pods": "2"]]])
+            try await until(cluster, .resourceQuotas) { $0["status", "used", "pods"] == "2" }
+            _ = try await cluster.client.patch(
+                .replicaSets, namespace: "default", name: "a", subresource: nil, type: .merge, ["spec": ["replicas": 3]]
+            )
+            try await until(cluster, .podDisruptionBudgets) { $0["status", "expectedPods"] == 3 }
+        }
+    }
+
     @Test func `a pod that was never deleted stops being a disruption target`() async throws {
         try await withPod { cluster, _ in
             let mark: JSON = [

@@ -10,6 +10,13 @@ enum LabelIndex {
         labels.map { "label:\(namespace)/\($0.key)=\($0.value)" }
     }
 
+    /// The entries of the labels that the selector requires.
+    static func entries(requiredBy selector: MatchSelector, in namespace: String) -> [String] {
+        (selector.requirements ?? []).filter { $0.operation == .in && $0.values.count == 1 }.map {
+            "label:\(namespace)/\($0.key)=\($0.values[0])"
+        }
+    }
+
     /// The index entry for an object that has a selector. It is based on one label that the selector requires, if there
     /// is such a label. Returns nil if the selector matches nothing.
     /// Without such a label the entry is `selects:NAMESPACE/`, which `maybeSelecting` includes in every lookup.

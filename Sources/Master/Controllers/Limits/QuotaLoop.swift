@@ -15,35 +15,42 @@ struct QuotaLoop: ControllerArea {
     /// Used only to learn of deletions, because it watches every kind.
     private let collector: GarbageCollector
     private let loop: Loop
+    /// By the quota's key.
+    private let memories: Locked<[String: Memory]>
+
+    /// What one recount of a quota leaves to the next.
+    private struct Memory: Sendable {
+        var recountedAt: Int64?
+        /// The last recount of all kinds. Until the next one is due, only the pods and `changed` are counted.
+        var complete: (at: Int64, spec: JSON?)?
+        /// The resources, as `groupResource`, of which an object was deleted or changed since their last count.
+        var changed: Set<String> = []
+        var charges: PodCharges?
+    }
 
     init(_ setup: ControllerSetup) {
-        self.caches = setup.caches
-        collector = setup.collector
-        let quotas = setup.caches.quotas
-        self.quotas = quotas
-        let served = setup.options.served
-        let lastRecountTimes = Locked<[String: Int64]>([:])
-        let (caches, charges) = (setup.caches, Locked<[String: PodCharges]>([:]))
+        let (caches, quotas, served) = (setup.caches, setup.caches.quotas, setup.options.served)
+        let memories: Locked<[String: Memory]> = Locked([:])
+        (self.caches, self.quotas, self.memories, collector) = (caches, quotas, memories, setup.collector)
         let seed = { @Sendable () -> [String] in
-            charges.withLock { $0 = [:] }
+            memories.withLock { for key in $0.keys { $0[key]?.complete = nil } }
             return quotas.keys
         }
         loop = Loop("resourcequota-controller", setup, seed: seed) { key, leader in
             guard let cachedQuota = quotas.get(key) else {
-                lastRecountTimes.withLock { $0[key] = nil }
-                charges.withLock { $0[key] = nil }
+                memories.withLock { $0[key] = nil }
                 return ReconcileResult()
             }
             let now = MonotonicClock.milliseconds
-            let wait = lastRecountTimes.withLock { times -> Int64 in
-                let remainingPause = times[key].map { $0 + Self.pauseMilliseconds - now } ?? 0
-                if remainingPause <= 0 { times[key] = now }
-                return remainingPause
-            }
+            let wait: Int64 = memories.withLock { $0[key]?.recountedAt.map { $0 + Self.pauseMilliseconds - now } ?? 0 }
             if wait > 0 { return ReconcileResult(requeueAfter: wait) }
-            var known: PodCharges? = charges.withLock { $0.removeValue(forKey: key) }
-            let result: ReconcileResult = await Self.recount(cachedQuota, &known, served.current(), caches, leader)
-            charges.withLock { [known] in $0[key] = known }
+            var memory: Memory = memories.withLock { $0.removeValue(forKey: key) } ?? Memory()
+            memory.recountedAt = now
+            let result: ReconcileResult = await Self.recount(cachedQuota, &memory, served.current(), caches, leader)
+            memories.withLock { [memory] memories in
+                let changedMeanwhile: Set<String> = memories.updateValue(memory, forKey: key)?.changed ?? []
+                memories[key]?.changed.formUnion(changedMeanwhile)
+            }
             return result
         }
     }
@@ -51,29 +58,40 @@ struct QuotaLoop: ControllerArea {
     /// Recounts a quota's usage. The quota is read before the objects are listed: an object that is created later
     /// changes the quota, so the update with the outdated count fails with a conflict.
     private static func recount(
-        _ cachedQuota: JSON, _ charges: inout PodCharges?, _ served: [ServedResource], _ caches: Caches,
+        _ cachedQuota: JSON, _ memory: inout Memory, _ served: [ServedResource], _ caches: Caches,
         _ leader: ActingLeader
     ) async -> ReconcileResult {
         do throws(StatusError) {
             let quota = try await leader.client.get(
                 .resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
-            var objects: [GroupVersionResource: [JSON]] = [:]
-            let known: PodCharges? = charges.take()
+            let now: Int64 = MonotonicClock.milliseconds
+            let isComplete: Bool =
+                memory.complete.map { $0.spec != quota["spec"] || now - $0.at >= periodMilliseconds } ?? true
+                || !QuotaPlan.hasUsage(quota)
+            var (objects, skipped): ([GroupVersionResource: [JSON]], [GroupVersionResource]) = ([:], [])
+            let known: PodCharges? = memory.charges.take()
             for resource in QuotaPlan.resources(quota, served) {
                 if resource == .pods {
-                    charges = try await podCharges(under: quota, known: known, caches, leader)
-                    objects[resource] = charges?.varying
-                    continue
+                    memory.charges = try await podCharges(under: quota, known: known, caches, leader)
+                    objects[resource] = memory.charges?.varying
+                } else if isComplete || memory.changed.contains(resource.groupResource) {
+                    objects[resource] = try await leader.client.list(
+                        resource, namespace: quota.namespace, ListOptions()
+                    ).items
+                } else {
+                    skipped.append(resource)
                 }
-                let list = try await leader.client.list(resource, namespace: quota.namespace, ListOptions())
-                objects[resource] = list.items
             }
             let seconds = Double(leader.now()) / 1000
-            var result = ReconcileResult(requeueAfter: nextRecount(objects[.pods] ?? [], now: seconds))
-            guard let changed = QuotaPlan.changes(quota, objects, fixed: charges?.fixed ?? [:], now: seconds) else {
-                return result
-            }
-            result.merge(await leader.perform([.updateStatus(.resourceQuotas, changed)]))
+            let changed: JSON? = QuotaPlan.changes(
+                quota, objects, fixed: memory.charges?.fixed ?? [:], skipped: skipped, now: seconds)
+            var result: ReconcileResult = await leader.perform(
+                changed.map { [.updateStatus(.resourceQuotas, $0)] } ?? [])
+            guard result.failures.isEmpty, leader.mayAct else { return result }
+            memory.changed = []
+            if isComplete { memory.complete = (now, quota["spec"]) }
+            let untilComplete: Int64 = (memory.complete?.at ?? now) + periodMilliseconds - now
+            result.requeueAfter = min(untilComplete, nextRecount(objects[.pods] ?? [], now: seconds))
             return result
         } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
     }
@@ -111,8 +129,8 @@ struct QuotaLoop: ControllerArea {
     }
 
     func registerHandlers() {
-        quotas.onChange { [loop] key, old, new in
-            guard let new else { return }
+        quotas.onChange { [loop, memories] key, old, new in
+            guard let new else { return memories.withLock { $0[key] = nil } }
             if old?["spec"] != new["spec"] || old?["status", "hard"] != new["status", "hard"] { loop.enqueue(key) }
         }
         collector.onDelete { [self] resource, namespace in enqueueQuotas(of: resource, in: namespace) }
@@ -134,8 +152,9 @@ struct QuotaLoop: ControllerArea {
     }
 
     private func enqueueQuotas(of resource: GroupVersionResource, in namespace: String) {
-        if namespace.isEmpty { return }
+        guard !namespace.isEmpty, loop.isActive else { return }
         for quota in quotas.values("ns:\(namespace)") where QuotaPlan.counts(resource, for: quota) {
+            memories.withLock { _ = $0[quota.key, default: Memory()].changed.insert(resource.groupResource) }
             loop.enqueue(quota.key)
         }
     }

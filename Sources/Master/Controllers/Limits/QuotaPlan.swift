@@ -6,9 +6,10 @@ import API
 package enum QuotaPlan {
     /// Returns the quota with a recounted status, or nil if the status is already correct. `objects` holds the
     /// namespace's objects by resource, and must have been listed after `quota` was read.
-    /// `fixed` is the usage of further objects. `now` is in seconds since 1970.
+    /// `fixed` is the usage of further objects, and the resources in `skipped` keep their usage. `now` is in seconds since 1970.
     package static func changes(
-        _ quota: JSON, _ objects: [GroupVersionResource: [JSON]], fixed: [String: Quantity] = [:], now: Double
+        _ quota: JSON, _ objects: [GroupVersionResource: [JSON]], fixed: [String: Quantity] = [:],
+        skipped: [GroupVersionResource] = [], now: Double
     ) -> JSON? {
         let hard = quota["spec", "hard"] ?? [:]
         let scopes = QuotaScopes(quota["spec"])
@@ -16,7 +17,8 @@ package enum QuotaPlan {
         for member in hard.object ?? [:] {
             // A kind that is not served at the moment keeps its count, as in Kubernetes.
             let isUncounted =
-                member.key.hasPrefix("count/") && !objects.keys.contains { QuotaUsage.canUse(member.key, $0) }
+                (member.key.hasPrefix("count/") || skipped.contains { QuotaUsage.canUse(member.key, $0) })
+                && !objects.keys.contains { QuotaUsage.canUse(member.key, $0) }
             used[member.key] =
                 (isUncounted ? Quantity(quota["status", "used", member.key]) : fixed[member.key]) ?? .zero
         }
@@ -61,6 +63,11 @@ package enum QuotaPlan {
                     Quantity(member.value).map { $0 == Quantity(right[member.key]) } ?? false
                 }
         }
+    }
+
+    /// Whether the status has a usage for each limit.
+    static func hasUsage(_ quota: JSON) -> Bool {
+        (quota["spec", "hard"]?.object ?? [:]).allSatisfy { quota["status", "used", $0.key] != nil }
     }
 
     /// Whether objects of the resource can use something that the quota limits.

@@ -31,10 +31,9 @@ extension IndexedCache where Value == PodView {
     func selected(by selector: MatchSelector, in namespace: String) -> [PodView] {
         guard let requirements = selector.requirements else { return [] }
         // The pods are indexed by each label. Scan those with the rarest required label, or else the whole namespace.
-        let labels = requirements.filter { $0.operation == .in && $0.values.count == 1 }
-        let entries = labels.map { "label:\(namespace)/\($0.key)=\($0.values[0])" }
+        let entries: [String] = LabelIndex.entries(requiredBy: selector, in: namespace)
         let candidates: [PodView] = values(underShortestOf: entries.isEmpty ? ["ns:\(namespace)"] : entries)
-        let isExact: Bool = requirements.count == labels.count && labels.count <= 1
+        let isExact: Bool = requirements.count == entries.count && entries.count <= 1
         return isExact ? candidates : candidates.filter { selector.matches($0.labels) }
     }
 

@@ -41,6 +41,8 @@ struct NamespaceRules {
     /// The rules of each of `ownPods`, as indexes into `table`.
     private var allowed: [PodFirewall.Pod]
     private var table: RuleTable = RuleTable()
+    /// The index of each of `ownPods`; empty until a policy needs it.
+    private var places: [PolicyPod: Int] = [:]
 
     init(_ policies: [JSON], of namespace: String, _ peers: PolicyPeers) {
         (self.peers, self.namespace) = (peers, namespace)
@@ -58,7 +60,12 @@ struct NamespaceRules {
     private mutating func add(_ policy: JSON) {
         let spec = policy["spec"] ?? [:]
         let selector = MatchSelector(spec["podSelector"] ?? [:])
-        let selected = ownPods.indices.filter { selector.matches(ownPods[$0].labels) }
+        var candidates: [Int]?
+        if let labelled = peers.candidates(for: selector, in: namespace) {
+            if places.isEmpty { places = Dictionary(uniqueKeysWithValues: zip(ownPods, ownPods.indices)) }
+            candidates = labelled.compactMap { places[$0] }
+        }
+        let selected = (candidates ?? Array(ownPods.indices)).filter { selector.matches(ownPods[$0].labels) }
         guard !selected.isEmpty else { return }
         let types = (spec["policyTypes"]?.elements ?? ["Ingress"]).compactMap(\.string)
         if types.contains("Ingress") { addIngress(spec["ingress"]?.elements ?? [], to: selected) }

@@ -64,6 +64,8 @@ struct PolicyPeers: Sendable {
     var namespaces: [String: [String: String]] = [:]
     /// The `kubernetes` Service. A pod that may connect to the API server on a master may also connect to this Service.
     var api: APIServerService?
+    /// The pods by the entries of `LabelIndex`.
+    private var byLabel: [String: Set<PolicyPod>] = [:]
     private var addressCounts: [IPFamily: Int] = [:]
 
     /// The IP families in which at least one pod has an address. An `ipBlock` of any other family cannot affect a pod
@@ -74,6 +76,15 @@ struct PolicyPeers: Sendable {
         for pod in old { pods[namespace]?.remove(pod) }
         pods[namespace, default: []].formUnion(new)
         if pods[namespace]?.isEmpty == true { pods[namespace] = nil }
+        for pod in old {
+            for entry in LabelIndex.entries(pod.labels, in: namespace) {
+                byLabel[entry]?.remove(pod)
+                if byLabel[entry]?.isEmpty == true { byLabel[entry] = nil }
+            }
+        }
+        for pod in new {
+            for entry in LabelIndex.entries(pod.labels, in: namespace) { byLabel[entry, default: []].insert(pod) }
+        }
         for (list, step) in [(old, -1), (new, 1)] {
             for pod in list where !pod.address.isEmpty {
                 // Only an IPv6 address contains a colon.
@@ -82,11 +93,18 @@ struct PolicyPeers: Sendable {
         }
     }
 
+    /// The pods with the rarest label that the selector requires; nil if it requires none.
+    func candidates(for selector: MatchSelector, in namespace: String) -> Set<PolicyPod>? {
+        LabelIndex.entries(requiredBy: selector, in: namespace).map { byLabel[$0] ?? [] }.min { $0.count < $1.count }
+    }
+
     /// Returns the pods that match one `from` or `to` entry of a policy in `namespace`.
     func pods(of peer: JSON, in namespace: String) -> [PolicyPod] {
         let podSelector = MatchSelector(peer["podSelector"] ?? [:])
         func matching(_ name: String) -> [PolicyPod] {
-            (pods[name] ?? []).compactMap { !$0.address.isEmpty && podSelector.matches($0.labels) ? $0 : nil }
+            (candidates(for: podSelector, in: name) ?? pods[name] ?? []).compactMap {
+                !$0.address.isEmpty && podSelector.matches($0.labels) ? $0 : nil
+            }
         }
         guard let selector = peer["namespaceSelector"], selector != .null else { return matching(namespace) }
         let namespaceSelector = MatchSelector(selector)
