@@ -12,7 +12,7 @@ import TreeCopy
         mkdir -p a/b gone swap1 swap2; echo 1 >a/b/kept; echo 2 >same; echo x >swap1/f; echo y >swap2/f; echo 3 >gone/f
         echo 4 >"$(printf 'odd\\377\\n-')"; echo 5 >one; ln one a/two; echo 6 >becomes-folder; mkdir becomes-link
         echo 7 >becomes-link/f; ln -s /etc link; mkfifo pipe; yes | head -c 3000000 >holes; yes | head -c 900000 >shrinks
-        head -c 4096 /dev/zero >mapped; echo 8 >mode
+        head -c 4096 /dev/zero >mapped; echo 8 >mode; echo 10 >shared; ln shared swap1/shared
         """
     /// The file `same` keeps its size and its time of modification.
     private static let changes: String = """
@@ -36,7 +36,7 @@ import TreeCopy
 
     private func listing(_ folder: String) throws -> String {
         try shell(
-            #"find . -printf '%p %y %m %U %T@ %l\n' | sort; find . -type f -exec cksum {} + | sort; [ one -ef a/two ]"#,
+            #"find . -printf '%p %y %m %U %T@ %l\n' | sort; find . -type f -exec cksum {} + | sort; [ one -ef a/two ]; [ shared -ef swap?/shared ]"#,
             in: folder)
     }
 
@@ -98,6 +98,17 @@ import TreeCopy
                 try mirror.pass(.last) { _ in }
                 #expect(try listing("\(root)/\(stop)/mirror/data") == listing(volume), "after \(stop) calls")
             }
+        }
+    }
+
+    @Test func `a path that tar could not unpack fails the copy`() async throws {
+        try await inScratch { root in
+            let name = String(repeating: "d", count: 200)
+            try shell(
+                "mkdir volume; for _ in $(seq 21); do mkdir next; mv volume next/\(name); mv next volume; done",
+                in: root)
+            let mirror = try TreeMirror(of: "\(root)/volume", in: "\(root)/mirror")
+            #expect(throws: TreeMirror.Failure.self) { try mirror.pass(.live) { _ in } }
         }
     }
 

@@ -79,6 +79,13 @@ struct TreeFile {
     /// Takes the owner, mode, extended attributes and time of `source`. A new owner clears some of the others.
     func takeMetadata(of source: TreeFile, _ status: stat) throws(FileError) {
         try checked("chown", fchown(descriptor, status.st_uid, status.st_gid))
+        try takeAttributes(of: source)
+        try checked("chmod", fchmod(descriptor, status.st_mode & 0o7777))
+        try checked("set the time", futimens(descriptor, [status.st_mtim, status.st_mtim]))
+    }
+
+    /// Takes the extended attributes, which hold the ACLs too. Both descriptors may be of `O_PATH`.
+    func takeAttributes(of source: TreeFile) throws(FileError) {
         let wanted: [EntryName] = try source.attributeNames()
         for name in try attributeNames() where !wanted.contains(name) {
             try checked("remove an attribute", tern_remove_attribute(descriptor, name))
@@ -90,8 +97,6 @@ struct TreeFile {
             try source.checked("read an attribute", count)
             try checked("set an attribute", tern_set_attribute(descriptor, name, value, count))
         }
-        try checked("chmod", fchmod(descriptor, status.st_mode & 0o7777))
-        try checked("set the time", futimens(descriptor, [status.st_mtim, status.st_mtim]))
     }
 
     /// Leaves out the label of SELinux, which the runtime gives to a pod's files.

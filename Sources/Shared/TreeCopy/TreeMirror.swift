@@ -17,7 +17,7 @@ package final class TreeMirror {
     package struct Failure: Error, CustomStringConvertible { package let description: String }
 
     /// Differs after any change of an inode, provided that its last one is not recent.
-    private struct Stamp: Equatable {
+    private struct Stamp: Hashable {
         let (device, inode): (UInt64, UInt64)
         let (size, seconds, nanoseconds): (Int, Int, Int)
 
@@ -59,6 +59,9 @@ package final class TreeMirror {
     private var kind: Pass = .live
     private var recentSince: Int = 0
     private var trail: [EntryName] = []
+    /// Of the inodes with several names, the entries that this walk has left as they were, and those that it has copied.
+    private var keptLinks: [Stamp: [Entry]] = [:]
+    private var copiedLinks: Set<Stamp> = []
     /// The paths that the latest pass has copied or removed, each with a zero at its end. Only a last pass lists them.
     private(set) var (changed, removed): ([UInt8], [UInt8]) = ([], [])
 
@@ -74,12 +77,23 @@ package final class TreeMirror {
     /// `progress` is called for each entry and each block, with the bytes since its last call. It ends the pass by
     /// throwing, and the next pass goes on from there.
     package func pass(_ kind: Pass, progress: (Int) throws -> Void) throws {
-        (self.kind, passes, entries, trail, changed, removed) = (kind, passes + 1, 0, [], [], [])
+        (self.kind, passes, removed) = (kind, passes + 1, [])
         // A last pass syncs no file, so a later pass can trust nothing that it has copied.
         recentSince = kind == .last ? .min : Clock.coarseSeconds() - Self.recentSeconds
-        _ = try copyDirectory(source, to: target, root, progress)
+        try walk(progress)
+        // A renamed directory gives a file a new name and no new change time. All names must lead to its new copy.
+        let parted: [Entry] = kind == .last ? copiedLinks.flatMap { keptLinks[$0] ?? [] } : []
+        if !parted.isEmpty {
+            for entry in parted { entry.stamp = nil }
+            try walk(progress)
+        }
         guard kind == .live else { return }
         for name in try Files.list("\(folder)/trash") { try Files.removeTree("\(folder)/trash/\(name)") }
+    }
+
+    private func walk(_ progress: (Int) throws -> Void) throws {
+        (entries, trail, changed, keptLinks, copiedLinks) = (0, [], [], [:], [])
+        _ = try copyDirectory(source, to: target, root, progress)
     }
 
     private func stamp(_ status: stat) -> Stamp? { status.st_ctim.tv_sec < recentSince ? Stamp(status) : nil }
@@ -121,7 +135,12 @@ package final class TreeMirror {
         guard let seen = try source.status(of: name), seen.kind != S_IFSOCK else { return false }
         if seen.kind != S_IFDIR, let known = parent.children[name], known.stamp == Stamp(seen) {
             known.seenInPass = passes
+            if known.isLinked, kind == .last { keptLinks[Stamp(seen), default: []].append(known) }
             return false
+        }
+        // Each name ends with a zero, which stands for a slash here.
+        guard trail.reduce(Self.dataName.utf8.count + 1 + name.count, { $0 + $1.count }) <= PATH_MAX else {
+            throw Failure(description: "it has a path of more than \(PATH_MAX) bytes, which tar cannot unpack")
         }
         // From here on only the descriptor counts, because the pod may give the name to another file.
         let pinned: TreeFile
@@ -140,6 +159,7 @@ package final class TreeMirror {
         }
         entry.stamp = nil
         if entry.isLinked {
+            if kind == .last { copiedLinks.insert(Stamp(status)) }
             try link(pinned, status, as: name, in: target, progress)
         } else {
             try copyFile(pinned, status, as: name, in: target, progress)
@@ -211,6 +231,7 @@ package final class TreeMirror {
             try target.checked("link", symlinkat(text, directory, name))
         } else {
             try target.checked("mknod", mknodat(directory, name, status.st_mode, status.st_rdev))
+            try target.open(name, OpenFile.pathOnly).takeAttributes(of: pinned)
             try target.checked("chmod", fchmodat(directory, name, status.st_mode & 0o7777, 0))
         }
         try target.checked("chown", fchownat(directory, name, status.st_uid, status.st_gid, AT_SYMLINK_NOFOLLOW))
