@@ -82,6 +82,30 @@ import Testing
         #expect(plan.uncopied == ["shop/uncopied"])
     }
 
+    @Test func `a restore chooses a node for its pod, and takes no usable volume where the pod cannot follow`() throws {
+        func owned(_ pod: JSON, on node: String? = nil) -> JSON {
+            var pod = pod
+            pod["metadata", "ownerReferences"] = [["kind": "ReplicaSet", "controller": true]]
+            guard let node else { return pod }
+            let field: JSON = ["key": "metadata.name", "operator": "In", "values": [.string(node)]]
+            let required: JSON = ["nodeSelectorTerms": [["matchFields": [field]]]]
+            pod["spec", "affinity"] = ["nodeAffinity": ["requiredDuringSchedulingIgnoredDuringExecution": required]]
+            return pod
+        }
+        let catalog = CopyCatalog([copy("a", at: 5)])
+        var request = VolumeRestoreRequest(ClaimVolume("shop/a"))
+        for (wanted, chosen) in [("red", "red"), ("blue", "blue"), ("one", "blue")] {
+            let lost = survey(["a": "one"], pods: [owned(pod("a"), on: wanted)])
+            #expect(try VolumeRestorePlan(request, lost, catalog).steps.map(\.node.name) == [chosen])
+        }
+        request.node = "blue"
+        let homes = ["a": "red", "b": "red"]
+        #expect(try VolumeRestorePlan(request, survey(homes, pods: [owned(pod("a"))]), catalog).steps.count == 1)
+        for pod in [owned(pod("a"), on: "red"), owned(pod("a", "b"))] {
+            #expect(throws: CommandFailure.self) { try VolumeRestorePlan(request, survey(homes, pods: [pod]), catalog) }
+        }
+    }
+
     @Test func `a restore refuses a taken name, a time before all copies, and a pod without a controller`() throws {
         let catalog = CopyCatalog([copy("a", at: 5)])
         let plain = VolumeRestoreRequest(ClaimVolume("shop/a"))

@@ -106,6 +106,7 @@ extension OffsiteBackups {
         _ client: RESTClient
     ) async throws {
         var (items, groups): ([VolumeSwitch.Item], JSON) = (step.items, [:])
+        try await VolumeSwitch.requireAdmission(of: items, client)
         try await TransferClient.with(client, on: step.node.name) { transfer in
             for (index, copy) in step.copies.enumerated() {
                 let bytes: Int = try await send(try repository.archive(of: copy), for: items[index], to: transfer)

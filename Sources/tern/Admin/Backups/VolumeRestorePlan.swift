@@ -58,15 +58,18 @@ struct VolumeRestorePlan {
     private mutating func add(_ copies: [StoredCopy]) throws {
         let items: [VolumeSwitch.Item] = try copies.map(item)
         let former: String? = copies.compactMap { survey.entry($0.claim)?.placement?.node }.first
+        let keys: Set<String> = Set(items.map(\.key))
+        let homes: [JSON] = survey.homes(for: keys)
         let node: JSON
         if request.node == nil, let former, let present = survey.nodes[former], ClaimSurvey.isReady(present) {
             node = present
-        } else if request.node == nil, let former, !survey.homes.isEmpty {
-            node = successors[former] ?? survey.homes[successors.count % survey.homes.count]
+        } else if request.node == nil, let former, !homes.isEmpty {
+            node = homes.first { $0.name == successors[former]?.name } ?? homes[successors.count % homes.count]
             successors[former] = node
         } else {
-            node = try survey.home(named: request.node, awayFrom: nil)
+            node = try survey.home(named: request.node, awayFrom: nil, for: keys)
         }
+        try survey.requireFit(on: node, for: keys)
         steps.append(Step(copies: copies, items: items, node: node))
     }
 

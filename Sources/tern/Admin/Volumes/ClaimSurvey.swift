@@ -95,10 +95,36 @@ struct ClaimSurvey: Sendable {
         return Set(members.values).map { $0.sorted().compactMap { byKey[$0] } }.sorted { $0[0].key < $1[0].key }
     }
 
-    /// The Node for volumes: the named one, or else the first of `homes` that is not `former`.
-    func home(named name: String?, awayFrom former: String?) throws -> JSON {
+    /// Why a pod of these claims could not run on the node; nil if all could.
+    func obstacle(on node: JSON, for keys: Set<String>) -> String? {
+        let taints: [Taint] = (node["spec", "taints"]?.elements ?? []).map { Taint($0) }
+        for pod in pods where !Self.claims(of: pod).isDisjoint(with: keys) {
+            guard (pod["spec"] ?? [:]).placementAccepts(node: node.name, labels: node.labels) else {
+                return "the node selector or affinity of the pod \(pod.name) excludes \(node.name)"
+            }
+            let tolerations: [Toleration] = (pod["spec", "tolerations"]?.elements ?? []).map { Toleration($0) }
+            for taint in taints where taint.effect != "PreferNoSchedule" {
+                if tolerations.contains(where: { $0.tolerates(taint) }) { continue }
+                return "the pod \(pod.name) does not tolerate the taint \(taint.key) of \(node.name)"
+            }
+            for other in Self.claims(of: pod).subtracting(keys).sorted().compactMap(entry) {
+                guard let home = other.placement?.node, home != node.name, absence(of: other) == nil else { continue }
+                return "the pod \(pod.name) also has the claim \(other.key), which stays on \(home)"
+            }
+        }
+        return nil
+    }
+
+    /// The `homes` on which the pods of these claims could run; all if there is none.
+    func homes(for keys: Set<String>) -> [JSON] {
+        let fitting: [JSON] = homes.filter { obstacle(on: $0, for: keys) == nil }
+        return fitting.isEmpty ? homes : fitting
+    }
+
+    /// The Node for the volumes of these claims: the named one, or else the best that is not `former`.
+    func home(named name: String?, awayFrom former: String?, for keys: Set<String>) throws -> JSON {
         guard let name else {
-            guard let node = homes.first(where: { $0.name != former }) else {
+            guard let node = (homes(for: keys) + homes).first(where: { $0.name != former }) else {
                 throw CommandFailure("no node is ready to take the volume")
             }
             return node
@@ -106,6 +132,16 @@ struct ClaimSurvey: Sendable {
         guard let node = nodes[name] else { throw CommandFailure("there is no node \(name)") }
         guard Self.isReady(node) else { throw CommandFailure("the node \(name) is not ready") }
         return node
+    }
+
+    /// Throws if a pod would lose a volume that it can use now, and could not follow it to the node.
+    func requireFit(on node: JSON, for keys: Set<String>) throws {
+        let leaves: Bool = keys.compactMap(entry).contains { entry in
+            absence(of: entry) == nil && entry.placement.map { $0.node != node.name } == true
+        }
+        if leaves, let obstacle = obstacle(on: node, for: keys) {
+            throw CommandFailure("nothing was changed: \(obstacle)")
+        }
     }
 
     /// The ready nodes that take pods, the one with the fewest volumes first. Tainted ones count only if all are.

@@ -2,6 +2,7 @@
 // out and takes archives (decision 0136).
 import API
 import APIClient
+import Health
 import LocalVolumes
 import NIOCore
 import NetHTTP
@@ -55,7 +56,9 @@ struct TransferClient: Sendable {
             let reason: String = ClusterConnection.message(response) ?? String(buffer: response.body)
             let isOld: Bool = response.status == 404 && reason.hasPrefix("404 page")
             throw CommandFailure(
-                isOld ? "\(node) runs an earlier release: tern upgrade apply" : "on \(node): \(reason.prefix(500))")
+                isOld
+                    ? "\(node) runs an earlier release: tern upgrade apply" : "on \(node): \(reason.shortened(to: 500))"
+            )
         }
         return response.body
     }

@@ -50,8 +50,9 @@ package struct VolumeMove {
         }
         // An interrupted move can leave a pod's volumes on two nodes. The newest one is where it was going.
         let isSplit: Bool = Set(placements.map(\.node)).count > 1
+        let keys: Set<String> = Set(group.map(\.key))
         let target: JSON = try survey.home(
-            named: node ?? (isSplit ? placements[0].node : nil), awayFrom: placements[0].node)
+            named: node ?? (isSplit ? placements[0].node : nil), awayFrom: placements[0].node, for: keys)
         let sources: Set<String> = Set(placements.map(\.node)).subtracting([target.name])
         guard let source = sources.first else { return nil }
         guard sources.count == 1 else {
@@ -62,6 +63,12 @@ package struct VolumeMove {
             throw CommandFailure("\(claim.key) cannot move, because \(absence): see tern volume restore")
         }
         try VolumeSwitch.requireControllers(of: survey.pods, using: Set(entries.map(\.key)))
+        try survey.requireFit(on: target, for: keys)
+        for pod in survey.pods where !ClaimSurvey.claims(of: pod).isDisjoint(with: keys) {
+            guard pod.controllerReference?["kind"] == "Job", pod["status", "phase"] == "Running" else { continue }
+            throw CommandFailure(
+                "nothing was changed: the Job of the pod \(pod.name) could fail if that is deleted. Wait for its end")
+        }
         return Plan(entries: entries, source: source, target: target)
     }
 

@@ -3,6 +3,8 @@
 import API
 import APIClient
 import LocalVolumes
+import NIOCore
+import NetHTTP
 import Polling
 import Program
 
@@ -49,6 +51,18 @@ struct VolumeSwitch: Sendable {
             throw CommandFailure(
                 "nothing was changed: the pod \(pod.name) must stop, and no controller would create it again. Save its "
                     + "manifest, and run: kubectl -n \(pod.namespace) delete pod \(pod.name)")
+        }
+    }
+
+    /// Throws if the cluster would refuse one of the new claims, as in a namespace that is gone or has no quota left.
+    static func requireAdmission(of items: [Item], _ client: RESTClient) async throws {
+        for item in items where item.claim.uid.isEmpty {
+            let response = try await client.raw(
+                "POST", "/api/v1/namespaces/\(item.claim.namespace)/persistentvolumeclaims?dryRun=All",
+                headers: [("content-type", "application/json")], body: ByteBuffer(bytes: item.claim.serialized()))
+            guard response.status != 201 else { continue }
+            let reason: String = ClusterConnection.message(response) ?? "status \(response.status)"
+            throw CommandFailure("nothing was changed, because the claim \(item.key) cannot be created: \(reason)")
         }
     }
 
@@ -211,10 +225,11 @@ struct VolumeSwitch: Sendable {
     }
 
     private func create(_ item: Item) async throws {
-        _ = try await client.create(.persistentVolumes, namespace: nil, switched(item.volume, item))
+        // The claim comes first. A volume that is left without it would give the data to any later claim of that name.
         if item.claim.uid.isEmpty {
             _ = try await client.create(.persistentVolumeClaims, namespace: item.claim.namespace, item.claim)
         }
+        _ = try await client.create(.persistentVolumes, namespace: nil, switched(item.volume, item))
         let bound: String? = try await Wait(seconds: Self.holdSeconds).value {
             let claim: JSON = try await client.get(
                 .persistentVolumeClaims, namespace: item.claim.namespace, name: item.claim.name)
