@@ -106,6 +106,32 @@ import Testing
         }
     }
 
+    @Test func `a volume stays away from the pods that its own pod repels, and from those that repel it`() throws {
+        var (own, peer) = (pod("a"), pod("b"))
+        (own["metadata", "labels"], peer["metadata", "labels"]) = (["app": "db"], ["app": "db"])
+        peer["spec", "nodeName"] = "blue"
+        let term: JSON = ["labelSelector": ["matchLabels": ["app": "db"]], "topologyKey": "kubernetes.io/hostname"]
+        for wary in [nil, 0, 1] {
+            var pods = [own, peer]
+            if let wary {
+                pods[wary]["spec", "affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution"] = [
+                    term
+                ]
+            }
+            let homes = survey(["a": "red", "b": "blue"], pods: pods).homes(for: ["shop/a"])
+            #expect(homes.map(\.name) == (wary == nil ? ["blue", "red"] : ["red"]))
+        }
+    }
+
+    @Test func `a StatefulSet without pods names the claims of each ordinal together`() {
+        let templates: JSON = [["metadata": ["name": "data"]], ["metadata": ["name": "wal"]]]
+        let set: JSON = ["metadata": ["namespace": "shop", "name": "db"], "spec": ["volumeClaimTemplates": templates]]
+        let claims = survey(["data-db-0": "red", "data-db-1": "red", "data-db-x": "red"]).entries.map(\.claim)
+        let pods = ClaimSurvey.pods(of: set, claims: claims)
+        #expect(
+            pods.map(ClaimSurvey.claims) == [["shop/data-db-0", "shop/wal-db-0"], ["shop/data-db-1", "shop/wal-db-1"]])
+    }
+
     @Test func `a restore refuses a taken name, a time before all copies, and a pod without a controller`() throws {
         let catalog = CopyCatalog([copy("a", at: 5)])
         let plain = VolumeRestoreRequest(ClaimVolume("shop/a"))

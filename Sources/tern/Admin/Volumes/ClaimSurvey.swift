@@ -25,7 +25,7 @@ struct ClaimSurvey: Sendable {
     let entries: [Entry]
     let nodes: [String: JSON]
     /// The pods that have not ended.
-    let pods: [JSON]
+    private(set) var pods: [JSON]
 
     init(claims: [JSON], volumes: [JSON], nodes: [JSON], pods: [JSON]) {
         let byName: [String: JSON] = Dictionary(volumes.map { ($0.name, $0) }) { first, _ in first }
@@ -45,6 +45,39 @@ struct ClaimSurvey: Sendable {
             pods += try await all(.pods, in: namespace).filter { !Self.claims(of: $0).isEmpty }
         }
         self.init(claims: claims, volumes: try await all(.persistentVolumes), nodes: try await all(.nodes), pods: pods)
+    }
+
+    /// With the pods that the workloads of a namespace would get if they had none, such as one that is scaled to zero.
+    func addingTemplates(in namespace: String, _ client: RESTClient) async throws -> ClaimSurvey {
+        var survey: ClaimSurvey = self
+        for resource in [GroupVersionResource.deployments, .statefulSets, .cronJobs] {
+            for workload in try await client.list(resource, namespace: namespace, ListOptions()).items {
+                survey.pods += Self.pods(of: workload, claims: entries.map(\.claim)).filter { pod in
+                    !Self.claims(of: pod).isEmpty && !pods.contains { Self.claims(of: $0) == Self.claims(of: pod) }
+                }
+            }
+        }
+        return survey
+    }
+
+    /// The template of a workload as a pod. A StatefulSet has one for each ordinal that has `claims`.
+    static func pods(of workload: JSON, claims: [JSON]) -> [JSON] {
+        var pod: JSON = workload["spec", "template"] ?? workload["spec", "jobTemplate", "spec", "template"] ?? [:]
+        pod["metadata", "namespace"] = .string(workload.namespace)
+        pod["metadata", "name"] = .string("of \(workload.name)")
+        pod["metadata", "ownerReferences"] = [["name": .string(workload.name), "controller": true]]
+        let prefixes: [String] = (workload["spec", "volumeClaimTemplates"]?.elements ?? []).map {
+            "\($0.name)-\(workload.name)-"
+        }
+        guard let first = prefixes.first else { return [pod] }
+        let ordinals: [Int] = claims.filter { $0.namespace == workload.namespace && $0.name.hasPrefix(first) }
+            .compactMap { Int($0.name.dropFirst(first.count)) }
+        return ordinals.map { ordinal in
+            let own: [JSON] = prefixes.map { ["persistentVolumeClaim": ["claimName": .string("\($0)\(ordinal)")]] }
+            var member: JSON = pod
+            member["spec", "volumes"] = .array((pod["spec", "volumes"]?.elements ?? []) + own)
+            return member
+        }
     }
 
     static func hasEnded(_ pod: JSON) -> Bool { ["Succeeded", "Failed"].contains(pod["status", "phase"]?.string) }
@@ -107,12 +140,27 @@ struct ClaimSurvey: Sendable {
                 if tolerations.contains(where: { $0.tolerates(taint) }) { continue }
                 return "the pod \(pod.name) does not tolerate the taint \(taint.key) of \(node.name)"
             }
+            for other in pods
+            where other["spec", "nodeName"]?.string == node.name && Self.claims(of: other).isDisjoint(with: keys) {
+                guard Self.repels(pod, other) || Self.repels(other, pod) else { continue }
+                return "the pod \(pod.name) may not run beside \(other.name) on \(node.name)"
+            }
             for other in Self.claims(of: pod).subtracting(keys).sorted().compactMap(entry) {
                 guard let home = other.placement?.node, home != node.name, absence(of: other) == nil else { continue }
                 return "the pod \(pod.name) also has the claim \(other.key), which stays on \(home)"
             }
         }
         return nil
+    }
+
+    /// Whether a required anti-affinity of `pod` selects `other`. On one node, they share every topology.
+    private static func repels(_ pod: JSON, _ other: JSON) -> Bool {
+        let terms: JSON? = pod["spec", "affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]
+        return (terms?.elements ?? []).contains { term in
+            let namespaces: [JSON] = term["namespaces"]?.array ?? [.string(pod.namespace)]
+            return namespaces.contains(.string(other.namespace))
+                && MatchSelector(term["labelSelector"]).matches(other.labels)
+        }
     }
 
     /// The `homes` on which the pods of these claims could run; all if there is none.

@@ -9,7 +9,7 @@ import Program
 package struct ClaimVolume: Sendable {
     private static let waitSecondsMax: Int = 60
 
-    private let namespace: String
+    let namespace: String
     private let name: String
     var key: String { "\(namespace)/\(name)" }
 

@@ -23,7 +23,7 @@ package struct VolumeMove {
 
     package func run(_ target: ClusterTarget, consent: Consent) async throws {
         let client: RESTClient = try await target.connect().client
-        let survey: ClaimSurvey = try await ClaimSurvey(client)
+        let survey: ClaimSurvey = try await ClaimSurvey(client).addingTemplates(in: claim.namespace, client)
         guard let plan = try plan(survey) else { return printLine("\(claim.key) is on \(node ?? "") already.") }
         let keys: String = plan.entries.map(\.key).joined(separator: ", ")
         try consent.obtain(
