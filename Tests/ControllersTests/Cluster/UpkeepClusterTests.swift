@@ -48,12 +48,13 @@ struct UpkeepClusterTests {
         }
     }
 
-    @Test func `a quota keeps the count of one kind while another changes`() async throws {
+    @Test func `a pod's deletion also corrects a quota's count of another kind`() async throws {
         try await withPod(["terminationGracePeriodSeconds": 0]) { cluster, _ in
             let hard: JSON = ["pods": "9", "secrets": "9"]
             _ = try await cluster.make(.resourceQuotas, ["metadata": ["name": "a"], "spec": ["hard": hard]])
             try await until(cluster, .resourceQuotas) { $0["status", "used", "pods"] == "1" }
             _ = try await cluster.make(.secrets, ["metadata": ["name": "a"]])
+            try await patch(cluster, .resourceQuotas, "status", ["status": ["used": ["secrets": "7"]]])
             try await cluster.client.delete(.pods, namespace: "default", name: "a", DeleteOptions())
             try await until(cluster, .resourceQuotas) { $0["status", "used"] == ["pods": "0", "secrets": "1"] }
             try await cluster.client.delete(.secrets, namespace: "default", name: "a", DeleteOptions())

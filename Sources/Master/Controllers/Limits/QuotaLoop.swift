@@ -21,10 +21,12 @@ struct QuotaLoop: ControllerArea {
     /// What one recount of a quota leaves to the next.
     private struct Memory: Sendable {
         var recountedAt: Int64?
-        /// The last recount of all kinds. Until the next one is due, only the pods and `changed` are counted.
+        /// The last recount of all kinds. Until the next one is due, only the pods and what has changed are counted.
         var complete: (at: Int64, spec: JSON?)?
         /// The resources, as `groupResource`, of which an object was deleted or changed since their last count.
         var changed: Set<String> = []
+        /// The quota's `status.used` after the last recount.
+        var used: JSON?
         var charges: PodCharges?
     }
 
@@ -67,16 +69,19 @@ struct QuotaLoop: ControllerArea {
             let now: Int64 = MonotonicClock.milliseconds
             let isComplete: Bool =
                 memory.complete.map { $0.spec != quota["spec"] || now - $0.at >= periodMilliseconds } ?? true
-                || !QuotaPlan.hasUsage(quota)
             var (objects, skipped): ([GroupVersionResource: [JSON]], [GroupVersionResource]) = ([:], [])
             let known: PodCharges? = memory.charges.take()
             for resource in QuotaPlan.resources(quota, served) {
                 if resource == .pods {
                     memory.charges = try await podCharges(under: quota, known: known, caches, leader)
                     objects[resource] = memory.charges?.varying
-                } else if isComplete || memory.changed.contains(resource.groupResource) {
+                } else if isComplete || memory.changed.contains(resource.groupResource)
+                    || !QuotaPlan.hasUsage(quota, of: resource, asIn: memory.used)
+                {
+                    var options: ListOptions = ListOptions()
+                    options.isMetadataOnly = QuotaPlan.onlyCounts(resource, for: quota)
                     objects[resource] = try await leader.client.list(
-                        resource, namespace: quota.namespace, ListOptions()
+                        resource, namespace: quota.namespace, options
                     ).items
                 } else {
                     skipped.append(resource)
@@ -88,7 +93,7 @@ struct QuotaLoop: ControllerArea {
             var result: ReconcileResult = await leader.perform(
                 changed.map { [.updateStatus(.resourceQuotas, $0)] } ?? [])
             guard result.failures.isEmpty, leader.mayAct else { return result }
-            memory.changed = []
+            (memory.changed, memory.used) = ([], (changed ?? quota)["status", "used"])
             if isComplete { memory.complete = (now, quota["spec"]) }
             let untilComplete: Int64 = (memory.complete?.at ?? now) + periodMilliseconds - now
             result.requeueAfter = min(untilComplete, nextRecount(objects[.pods] ?? [], now: seconds))

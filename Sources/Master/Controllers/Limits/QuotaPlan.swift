@@ -65,15 +65,29 @@ package enum QuotaPlan {
         }
     }
 
-    /// Whether the status has a usage for each limit.
-    static func hasUsage(_ quota: JSON) -> Bool {
-        (quota["spec", "hard"]?.object ?? [:]).allSatisfy { quota["status", "used", $0.key] != nil }
+    /// Whether the quota's usage for this resource is the one in `used`. A new object changes it, and so may a user.
+    static func hasUsage(_ quota: JSON, of resource: GroupVersionResource, asIn used: JSON?) -> Bool {
+        limits(of: quota, on: resource).allSatisfy { name in
+            Quantity(used?[name]).map { $0 == Quantity(quota["status", "used", name]) } ?? false
+        }
+    }
+
+    /// Whether the quota limits only the number of the resource's objects, so that their metadata is enough.
+    static func onlyCounts(_ resource: GroupVersionResource, for quota: JSON) -> Bool {
+        quota["spec", "scopes"] == nil && quota["spec", "scopeSelector"] == nil
+            && limits(of: quota, on: resource).allSatisfy {
+                [resource.resource, QuotaUsage.countName(resource)].contains($0)
+            }
+    }
+
+    private static func limits(of quota: JSON, on resource: GroupVersionResource) -> [String] {
+        let versionless: GroupVersionResource = GroupVersionResource(resource.group, "", resource.resource)
+        return (quota["spec", "hard"]?.object ?? [:]).map(\.key).filter { QuotaUsage.canUse($0, versionless) }
     }
 
     /// Whether objects of the resource can use something that the quota limits.
     static func counts(_ resource: GroupVersionResource, for quota: JSON) -> Bool {
-        let versionless: GroupVersionResource = GroupVersionResource(resource.group, "", resource.resource)
-        return (quota["spec", "hard"]?.object ?? [:]).contains { QuotaUsage.canUse($0.key, versionless) }
+        !limits(of: quota, on: resource).isEmpty
     }
 
     /// The resources that must be listed to count a quota.
