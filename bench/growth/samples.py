@@ -8,10 +8,11 @@ from .client import JSON, Item
 from .row import Crowd, Objects
 
 _RULE = {"apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["things"], "operations": ["CREATE"]}
+_JSON_PATCH = '[JSONPatch{op: "remove", path: "/a"}]'
 _BASES: dict[str, JSON] = BASES | {
     "MutatingAdmissionPolicy": {"spec": {
         "matchConstraints": {"resourceRules": [_RULE]}, "reinvocationPolicy": "Never",
-        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": '[JSONPatch{op: "remove", path: "/a"}]'}}]}},
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": _JSON_PATCH}}]}},
     "MutatingAdmissionPolicyBinding": {"spec": {"policyName": "a"}},
     "ResourceQuota": {"spec": {"hard": {"pods": "100000"}}}}
 READY: JSON = {"conditions": [{"type": "Ready", "status": "True"}]}

@@ -6,6 +6,7 @@ The receiver of `tern notify` is a server of this program on the cluster's switc
 import argparse
 import itertools
 import random
+import threading
 import time
 from contextlib import closing, suppress
 from pathlib import Path
