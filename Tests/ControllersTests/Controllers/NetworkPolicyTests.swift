@@ -15,7 +15,9 @@ extension PolicyPlan {
         self.init()
         for (name, pods) in peers.pods { set(pods: pods, key: name, in: name) }
         for (name, labels) in peers.namespaces { set(labels: labels, of: name) }
-        for (name, own) in Dictionary(grouping: policies, by: \.namespace) { set(policies: own, of: name) }
+        for (name, own) in Dictionary(grouping: policies, by: \.namespace) {
+            for (index, policy) in own.enumerated() { set(policy: policy, key: "\(index)", in: name) }
+        }
         set(api: peers.api)
         compile()
     }
@@ -116,6 +118,18 @@ struct NetworkPolicyTests {
             firewalls(out)["w2"]?.rules == [
                 .init(peers: ["10.244.0.2"], ports: [.init(transport: "TCP", range: 8080...8080)]),
                 .init(peers: ["10.244.1.2"], ports: [.init(transport: "TCP", range: 9090...9090)])
+            ])
+    }
+
+    @Test func `a port's name also applies to the pods in a block`() {
+        let block: JSON = ["ipBlock": ["cidr": "10.244.0.0/16", "except": ["10.244.1.0/24"]]]
+        let out: JSON = [
+            "podSelector": ["matchLabels": ["app": "db"]], "policyTypes": ["Egress"],
+            "egress": [["to": [block], "ports": [["port": "http"]]]]
+        ]
+        #expect(
+            firewalls(out)["w2"]?.rules == [
+                .init(peers: ["10.244.0.2"], ports: [.init(transport: "TCP", range: 8080...8080)])
             ])
     }
 

@@ -8,6 +8,7 @@ import Testing
 struct PolicyChangeTests {
     private static let web: JSON = ["matchLabels": ["app": "a0"]]
     private static let team: JSON = ["matchLabels": ["team": "t0"]]
+    private static let podRange: JSON = ["ipBlock": ["cidr": "10.244.0.0/29"]]
     private static let sameNamespace: JSON = ["podSelector": [:], "ingress": [["from": [["podSelector": [:]]]]]]
     private static let specs: [JSON] = [
         sameNamespace, ["podSelector": web],
@@ -16,7 +17,8 @@ struct PolicyChangeTests {
         ["ingress": [["from": [["ipBlock": ["cidr": "fd00::/8"]]]]]],
         ["policyTypes": ["Egress"], "egress": [["ports": [["port": "http"]]]]],
         ["policyTypes": ["Egress"], "egress": [["to": [["namespaceSelector": team, "podSelector": web]]]]],
-        ["policyTypes": ["Egress"], "egress": [["to": [["ipBlock": ["cidr": "192.0.2.0/24"]]]]]]
+        ["policyTypes": ["Egress"], "egress": [["to": [["ipBlock": ["cidr": "192.0.2.0/24"]]]]]],
+        ["policyTypes": ["Egress"], "egress": [["to": [podRange], "ports": [["port": "http"]]]]]
     ]
 
     private static func policy(_ spec: JSON, in namespace: String) -> JSON {
@@ -44,8 +46,10 @@ struct PolicyChangeTests {
             let namespace = "n\(roll(3))"
             switch roll(10) {
             case 0, 1:
-                policies[namespace] = (0..<roll(3)).map { _ in Self.policy(Self.specs[roll(8)], in: namespace) }
-                plan.set(policies: policies[namespace] ?? [], of: namespace)
+                policies[namespace] = (0..<roll(3)).map { _ in Self.policy(Self.specs[roll(9)], in: namespace) }
+                for index in 0..<2 {
+                    plan.set(policy: policies[namespace]?.dropFirst(index).first, key: "\(index)", in: namespace)
+                }
             case 2, 3:
                 peers.namespaces[namespace] = roll(4) == 0 ? nil : ["team": "t\(roll(2))"]
                 plan.set(labels: peers.namespaces[namespace], of: namespace)
@@ -72,8 +76,8 @@ struct PolicyChangeTests {
 
     @Test func `a pod costs only the namespaces whose policies can see it`() {
         var plan = PolicyPlan()
-        plan.set(policies: [Self.policy(Self.sameNamespace, in: "shop")], of: "shop")
-        plan.set(policies: [Self.policy(Self.specs[3], in: "bank")], of: "bank")
+        plan.set(policy: Self.policy(Self.sameNamespace, in: "shop"), key: "p", in: "shop")
+        plan.set(policy: Self.policy(Self.specs[3], in: "bank"), key: "p", in: "bank")
         func add(_ number: Int, app: Int, to namespace: String) -> Set<String> {
             plan.set(labels: [:], of: namespace)
             plan.set(pods: Self.entries("p\(number)", "10.244.0.\(number)", app: app), key: "\(number)", in: namespace)
@@ -86,13 +90,15 @@ struct PolicyChangeTests {
         #expect(computed == [["shop", "bank"], ["shop"], [], ["bank"]])
     }
 
-    @Test func `a pod that no policy of its namespace selects costs nothing`() {
+    @Test func `a pod and a policy that do not match cost nothing`() {
         var plan = PolicyPlan()
         let spec: JSON = ["podSelector": ["matchLabels": ["app": "none"]], "ingress": []]
-        plan.set(policies: [Self.policy(spec, in: "shop")], of: "shop")
+        plan.set(policy: Self.policy(spec, in: "shop"), key: "p", in: "shop")
         plan.set(pods: Self.entries("a", "10.244.0.1", app: 0), key: "a", in: "shop")
         plan.compile()
         plan.set(pods: Self.entries("b", "10.244.0.2", app: 1), key: "b", in: "shop")
+        #expect(plan.compile() == [])
+        plan.set(policy: Self.policy(spec, in: "shop"), key: "another", in: "shop")
         #expect(plan.compile() == [])
     }
 

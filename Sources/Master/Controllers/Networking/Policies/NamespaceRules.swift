@@ -189,9 +189,17 @@ extension NamespaceRules {
         return resolvedRules + resolvedRules.compactMap(apiRule)
     }
 
-    /// The pods that the selectors in an egress rule's `to` match.
+    /// The pods that the selectors and the blocks in an egress rule's `to` match.
     private func pods(_ rule: JSON, _ namespace: String) -> [PolicyPod] {
-        (rule["to"]?.elements ?? []).filter { $0["ipBlock"] == nil }.flatMap { peers.pods(of: $0, in: namespace) }
+        (rule["to"]?.elements ?? []).flatMap { peer -> [PolicyPod] in
+            guard peer["ipBlock"] != nil else { return peers.pods(of: peer, in: namespace) }
+            guard let block = block(peer), let range = CIDR(block.range) else { return [] }
+            let excluded: [CIDR] = block.except.compactMap { CIDR($0) }
+            return peers.pods.values.joined().filter { pod in
+                guard let address = IPAddress(pod.address) else { return false }
+                return range.contains(address) && !excluded.contains { $0.contains(address) }
+            }
+        }
     }
 
     /// Returns an extra rule that allows the `kubernetes` Service, if `rule` allows the API port of a master. The extra

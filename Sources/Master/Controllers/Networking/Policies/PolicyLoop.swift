@@ -12,7 +12,9 @@ package struct PolicyLoop: ControllerArea {
     private struct Unread {
         /// The namespace of each changed pod, by key.
         var pods: [String: String] = [:]
-        /// The namespaces whose labels or policies have changed.
+        /// The same for each changed policy.
+        var policies: [String: String] = [:]
+        /// The namespaces whose labels have changed.
         var namespaces: Set<String> = []
     }
 
@@ -56,7 +58,9 @@ package struct PolicyLoop: ControllerArea {
         let dns = caches.services.get(dnsService).map { PolicyPod.all(dnsService: $0) } ?? []
         plan.set(pods: dns, key: "Service \(dnsService)", in: "kube-system")
         for name in changed.namespaces { plan.set(labels: caches.namespaces.get(name)?.labels, of: name) }
-        for name in changed.namespaces { plan.set(policies: caches.networkPolicies.values("ns:\(name)"), of: name) }
+        for (key, namespace) in changed.policies {
+            plan.set(policy: caches.networkPolicies.get(key), key: key, in: namespace)
+        }
         let (service, endpoints) = (caches.services.get(apiService), caches.endpoints.get(apiService))
         plan.set(api: APIServerService(service: service, endpoints: endpoints))
         plan.compile()
@@ -64,9 +68,10 @@ package struct PolicyLoop: ControllerArea {
 
     private static func everything(in caches: Caches) -> Unread {
         let pods = caches.pods.all.map { ("\($0.namespace)/\($0.name)", $0.namespace) }
+        let policies: [(String, String)] = caches.networkPolicies.all.map { ($0.key, $0.namespace) }
         return Unread(
-            pods: Dictionary(uniqueKeysWithValues: pods),
-            namespaces: Set(caches.namespaces.keys + caches.networkPolicies.all.map(\.namespace)))
+            pods: Dictionary(uniqueKeysWithValues: pods), policies: Dictionary(uniqueKeysWithValues: policies),
+            namespaces: Set(caches.namespaces.keys))
     }
 
     /// The event for the largest policy of a namespace whose rules do not fit.
@@ -118,8 +123,8 @@ package struct PolicyLoop: ControllerArea {
 
     func registerHandlers() {
         caches.podFirewalls.onChange { [loop] _, _, _ in loop.enqueue(Self.key) }
-        caches.networkPolicies.onChange { _, old, new in
-            if let policy = new ?? old { record { $0.namespaces.insert(policy.namespace) } }
+        caches.networkPolicies.onChange { key, old, new in
+            if let policy = new ?? old { record { $0.policies[key] = policy.namespace } }
             loop.enqueue(Self.key)
         }
         caches.pods.onChange { key, old, new in

@@ -15,11 +15,12 @@ package struct PolicyPlan: Sendable {
     private var peers: PolicyPeers = PolicyPeers()
     /// The entries of `peers.pods`, by the key under which they were set.
     private var podsByKey: [String: [PolicyPod]] = [:]
-    /// The policies by namespace. Namespaces without any are absent, here and in `reaches`.
-    private var policies: [String: [JSON]] = [:]
-    private var reaches: [String: Set<Reach>] = [:]
-    /// The selectors by which the policies of a namespace choose its own pods, to restrict them or as peers.
-    private var ownSelectors: [String: Set<MatchSelector>] = [:]
+    /// The policies by namespace and key. Namespaces without any are absent, here and in the next two.
+    private var policies: [String: [String: JSON]] = [:]
+    /// The reaches of a namespace's policies, and how often each occurs.
+    private var reaches: [String: [Reach: Int]] = [:]
+    /// The same for the selectors by which they choose the namespace's own pods, to restrict them or as peers.
+    private var ownSelectors: [String: [MatchSelector: Int]] = [:]
     /// The part that each namespace adds to a firewall, by node and then by namespace.
     private var parts: [String: [String: PodFirewall]] = [:]
     private var nodesOfNamespace: [String: Set<String>] = [:]
@@ -45,7 +46,7 @@ package struct PolicyPlan: Sendable {
         guard old != pods else { return }
         podsByKey[key] = pods.isEmpty ? nil : pods
         peers.replace(old, with: pods, in: namespace)
-        let isSelected: Bool = (ownSelectors[namespace] ?? []).contains { selector in
+        let isSelected: Bool = (ownSelectors[namespace] ?? [:]).keys.contains { selector in
             (old + pods).contains { selector.matches($0.labels) }
         }
         if isSelected { outdated.insert(namespace) }
@@ -61,15 +62,31 @@ package struct PolicyPlan: Sendable {
         outdate { old.map($0.namespaces.matches) != labels.map($0.namespaces.matches) }
     }
 
-    /// Replaces all policies of a namespace.
-    package mutating func set(policies all: [JSON], of namespace: String) {
-        let active = all.filter { !$0.isBeingDeleted }
-        guard active != policies[namespace] ?? [] else { return }
-        let reach = Set(active.flatMap(Self.reach))
-        policies[namespace] = active.isEmpty ? nil : active
-        reaches[namespace] = reach.isEmpty ? nil : reach
-        ownSelectors[namespace] = active.isEmpty ? nil : Set(active.flatMap(Self.selectors))
-        outdated.insert(namespace)
+    /// Replaces one policy; nil removes it. `key` identifies it in its namespace.
+    package mutating func set(policy: JSON?, key: String, in namespace: String) {
+        let new: JSON? = policy.flatMap { $0.isBeingDeleted ? .none : .some($0) }
+        let old: JSON? = policies[namespace]?[key]
+        guard old.map({ $0["spec"] }) != new.map({ $0["spec"] }) else { return }
+        policies[namespace, default: [:]][key] = new
+        if policies[namespace]?.isEmpty == true { policies.removeValue(forKey: namespace) }
+        for case let (policy?, step) in [(old, -1), (new, 1)] {
+            Self.count(Self.reach(of: policy), by: step, in: &reaches[namespace])
+            Self.count(Self.selectors(of: policy), by: step, in: &ownSelectors[namespace])
+            // A policy that selects no pod adds no rule.
+            let selector: MatchSelector = MatchSelector(policy["spec", "podSelector"] ?? [:])
+            let candidates: Set<PolicyPod> =
+                peers.candidates(for: selector, in: namespace) ?? peers.pods[namespace] ?? []
+            if candidates.contains(where: { selector.matches($0.labels) }) { outdated.insert(namespace) }
+        }
+    }
+
+    private static func count<Item: Hashable>(_ items: [Item], by step: Int, in counts: inout [Item: Int]?) {
+        var all: [Item: Int] = counts.take() ?? [:]
+        for item in items {
+            all[item, default: 0] += step
+            if all[item] == 0 { all[item] = nil }
+        }
+        counts = all.isEmpty ? nil : all
     }
 
     package mutating func set(api: APIServerService?) {
@@ -77,8 +94,8 @@ package struct PolicyPlan: Sendable {
     }
 
     private mutating func outdate(where isAffected: (Reach) -> Bool) {
-        for (namespace, reach) in reaches where !outdated.contains(namespace) && reach.contains(where: isAffected) {
-            outdated.insert(namespace)
+        for (namespace, reach) in reaches where !outdated.contains(namespace) {
+            if reach.keys.contains(where: isAffected) { outdated.insert(namespace) }
         }
     }
 
@@ -94,15 +111,16 @@ package struct PolicyPlan: Sendable {
         return (near + [policy["spec"] ?? [:]]).map { MatchSelector($0["podSelector"] ?? [:]) }
     }
 
-    /// The peers of a policy that have a namespace selector. An egress rule with a named port and without peers refers
-    /// to every pod.
+    /// The peers of a policy that have a namespace selector. An egress rule with a named port refers to every pod
+    /// if it has no peers, or an `ipBlock`.
     private static func reach(of policy: JSON) -> [Reach] {
         let egress = policy["spec", "egress"]?.elements ?? []
         let selected = peerList(of: policy).filter { $0["namespaceSelector"]?.object != nil }.map {
             Reach(namespaces: MatchSelector($0["namespaceSelector"]), pods: MatchSelector($0["podSelector"] ?? [:]))
         }
         let needsAllPods = egress.contains { rule in
-            (rule["to"]?.elements ?? []).isEmpty
+            let to: [JSON] = rule["to"]?.elements ?? []
+            return (to.isEmpty || to.contains { $0["ipBlock"] != nil })
                 && (rule["ports"]?.elements ?? []).contains { $0["port"]?.string != nil }
         }
         let all = MatchSelector(requirements: [])
@@ -116,7 +134,8 @@ package struct PolicyPlan: Sendable {
         let namespaces = exchange(&outdated, with: []).filter { policies[$0] != nil || nodesOfNamespace[$0] != nil }
         var changedNodes: Set<String> = []
         for namespace in namespaces {
-            let new = NamespaceRules(policies[namespace] ?? [], of: namespace, peers).firewalls
+            let own: [JSON] = (policies[namespace] ?? [:]).sorted { $0.key < $1.key }.map(\.value)
+            let new = NamespaceRules(own, of: namespace, peers).firewalls
             for node in Set(new.keys).union(nodesOfNamespace[namespace] ?? [])
             where parts[node]?[namespace] != new[node] {
                 parts[node, default: [:]][namespace] = new[node]
