@@ -63,10 +63,16 @@ package final class LiveCatalogue: Sendable {
             }
             let schema = builder.schema
             for callback in builder.beforeChangeCallbacks { callback(schema) }
+            let before: [ResourceSchema] = published.withLock { $0.catalogue.schema.served }
             published.withLock {
                 $0 = Published(catalogue: $0.catalogue.replacing(schema), revision: view.revision.rawValue)
             }
-            return builder.afterChangeCallbacks
+            let servesTheSame: Bool = before.elementsEqual(schema.served) { old, new in
+                old === new
+                    || (old.resource, old.kind, old.isNamespaced, old.verbs)
+                        == (new.resource, new.kind, new.isNamespaced, new.verbs)
+            }
+            return servesTheSame ? [] : builder.afterChangeCallbacks
         }
         for callback in callbacks { callback() }
         return published.withLock { $0.catalogue }
@@ -113,7 +119,8 @@ package final class LiveCatalogue: Sendable {
         builder.withLock { $0.beforeChangeCallbacks.append(callback) }
     }
 
-    /// Registers a callback that runs after each change, on any thread. It must not block.
+    /// Registers a callback that runs after each change of the served names, scopes or verbs, on any thread. It must
+    /// not block.
     package func onChange(_ callback: @escaping @Sendable () -> Void) {
         builder.withLock { $0.afterChangeCallbacks.append(callback) }
     }
@@ -154,22 +161,25 @@ extension LiveCatalogue {
 }
 
 extension LiveCatalogue.Builder {
-    /// Reloads the CRDs from `view`, and returns whether any has changed.
+    /// Reloads the CRDs from `view`, and returns whether their resources may have changed.
     fileprivate mutating func reloadDefinitions(_ view: KVView, _ schemaCache: SchemaCache) -> Bool {
         var loaded: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
-        var hasChanged = false
+        var (hasChanged, addedCount) = (false, 0)
         view.forEach(.prefix(Key(StoreKey.prefix(Definition.resource)))) { kv in
             if let cached = definitions[kv.key], cached.revision == kv.modRevision {
                 loaded[kv.key] = cached
             } else {
                 loaded[kv.key] = (kv.modRevision, Definition.resources(kv, schemaCache))
-                hasChanged = true
+                // A CRD defines nothing until it is established.
+                let counts: [Int?] = [definitions[kv.key]?.resources.count, loaded[kv.key]?.resources.count]
+                if counts.contains(where: { $0 ?? 0 > 0 }) { hasChanged = true }
+                if counts[0] == nil { addedCount += 1 }
             }
             return true
         }
-        if !hasChanged && loaded.count == definitions.count { return false }
+        let hasLost: Bool = loaded.count - addedCount < definitions.count
         definitions = loaded
-        return true
+        return hasChanged || hasLost
     }
 
     /// The built-in kinds plus the defined ones. A definition of a built-in resource is ignored.

@@ -22,7 +22,8 @@ package final class AdmissionRegistry: Sendable {
         }
     }
 
-    fileprivate enum Compiled: Sendable {
+    /// Indirect, because each change copies the list of all.
+    fileprivate indirect enum Compiled: Sendable {
         case mutatingWebhooks([Webhook])
         case validatingWebhooks([Webhook])
         case mutatingPolicy(MutatingPolicy)
@@ -85,20 +86,22 @@ package final class AdmissionRegistry: Sendable {
             switch object {
             case .mutatingWebhooks(let webhooks): all.mutatingWebhooks += webhooks
             case .validatingWebhooks(let webhooks): all.validatingWebhooks += webhooks
-            case .mutatingPolicy(let policy): all.mutatingPolicies.append(policy)
-            case .validatingPolicy(let policy): all.validatingPolicies.append(policy)
             case .mutatingBinding(let binding): mutatingBindings[binding.policy, default: []].append(binding)
             case .validatingBinding(let binding): validatingBindings[binding.policy, default: []].append(binding)
+            case .mutatingPolicy, .validatingPolicy: break
             }
         }
-        for i in all.mutatingPolicies.indices {
-            all.mutatingPolicies[i].bindings = mutatingBindings[all.mutatingPolicies[i].common.name] ?? []
+        if mutatingBindings.isEmpty && validatingBindings.isEmpty { return all }
+        for object in objects {
+            if case .mutatingPolicy(var policy) = object, let bindings = mutatingBindings[policy.common.name] {
+                policy.bindings = bindings
+                all.mutatingPolicies.append(policy)
+            }
+            if case .validatingPolicy(var policy) = object, let bindings = validatingBindings[policy.common.name] {
+                policy.bindings = bindings
+                all.validatingPolicies.append(policy)
+            }
         }
-        for i in all.validatingPolicies.indices {
-            all.validatingPolicies[i].bindings = validatingBindings[all.validatingPolicies[i].common.name] ?? []
-        }
-        all.mutatingPolicies.removeAll { $0.bindings.isEmpty }
-        all.validatingPolicies.removeAll { $0.bindings.isEmpty }
         return all
     }
 

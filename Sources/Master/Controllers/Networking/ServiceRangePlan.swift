@@ -10,7 +10,9 @@ enum ServiceRangePlan {
 
     /// `addresses` are the addresses that Services use.
     /// `others` are all ServiceCIDRs, and may include `object` itself.
-    static func changes(_ object: JSON, others: [JSON], addresses: [IPAddress], now: Int64) -> [Change] {
+    static func changes(
+        _ object: JSON, others: @autoclosure () -> [JSON], addresses: [IPAddress], now: Int64
+    ) -> [Change] {
         guard object.isBeingDeleted else { return ensureFinalizerAndReady(object, now) }
         guard object.finalizers.contains(finalizer) else { return [] }
         if isStillInUse(object, others: others, addresses) {
@@ -41,12 +43,12 @@ enum ServiceRangePlan {
         (object["spec", "cidrs"]?.elements ?? []).compactMap { CIDR($0.string ?? "") }
     }
 
-    private static func isStillInUse(_ object: JSON, others: [JSON], _ addresses: [IPAddress]) -> Bool {
+    private static func isStillInUse(_ object: JSON, others: () -> [JSON], _ addresses: [IPAddress]) -> Bool {
         let ownRanges = ranges(object)
-        let otherRanges = others.filter { !$0.isBeingDeleted && $0.name != object.name }.flatMap(ranges)
-        return addresses.contains { address in
-            ownRanges.contains { $0.contains(address) } && !otherRanges.contains { $0.contains(address) }
-        }
+        let used: [IPAddress] = addresses.filter { address in ownRanges.contains { $0.contains(address) } }
+        if used.isEmpty { return false }
+        let otherRanges = others().filter { !$0.isBeingDeleted && $0.name != object.name }.flatMap(ranges)
+        return used.contains { address in !otherRanges.contains { $0.contains(address) } }
     }
 
     private static func setReadyCondition(
