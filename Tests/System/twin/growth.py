@@ -1,7 +1,8 @@
 """Grows the size, depth and repetition of objects of every kind and of CEL expressions, from a seed, and sends them to
 the development cluster of the current directory. Meanwhile another namespace's Deployment, Service and policy must
 work, and no master or worker may pass a cap on memory. Cluster-wide kinds, which only administrators write, are dry
-runs."""
+runs. The clients talk to the masters themselves: the gateway would close the connections of a master that misses two
+probes on a busy machine, and that cannot be told from a master that hangs up."""
 import argparse
 import http.client
 import json
@@ -11,8 +12,9 @@ import time
 from pathlib import Path
 from random import Random
 
-from Tests.Support.Harness.api import Credentials
-from Tests.Support.Harness.devcluster import DevCluster
+from Tests.Support.Harness.api import PORT
+from Tests.Support.Harness.devcluster import DevCluster, address
+from Tests.Support.Harness.network import entered
 from Tests.Support.Harness.processes import status
 from Tests.Support.Harness.waiting import Patience
 
@@ -25,17 +27,13 @@ MEMORY_MAX = 1 << 30
 # Only a guard against hanging: the run prints how long the neighbour really took.
 PATIENCE_SECONDS = 180
 CLUSTER = DevCluster(Path("tern"), Path.cwd(), seconds=2 * PATIENCE_SECONDS)
+MASTERS = [address(host) for host in ("m1", "m2", "m3")]
 CEL_STEPS = ["{}.map(a, [a, a])", "{}.map(a, {{a: a}})", "{}.map(a, dyn(a) + dyn(a))", "[{}]", "({} + [1])",
              "[1, 2, 3].map(b, {})", "['%s'.format([{}])]", "{}.map(a, optional.of([a, a]))"]
 
 
 def kubectl(*words):
-    return CLUSTER.attempt("kubectl", *words)
-
-
-def connect(cluster, folder, kind=Client):
-    credentials = Credentials.extract((cluster.state / "kubeconfig").read_text(), folder)
-    return kind(["127.0.0.1"], credentials, Path("kubectl"), folder, cluster.port())
+    return CLUSTER.attempt("kubectl", f"--server=https://{MASTERS[0]}:{PORT}", *words)
 
 
 def places(value, at=()):
@@ -193,9 +191,9 @@ def main():
     http.client._MAXHEADERS = 1000  # Each unknown field gets a warning.
     processes = CLUSTER.servers()
     assert len(processes) == 5, "it needs the five hosts of a development cluster"
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as folder, entered(CLUSTER.network("sw")):
         for seed in range(options.seed, options.seed + options.count):
-            run = Run(connect(CLUSTER, Path(folder)), seed, options.bytes_max)
+            run = Run(Client(MASTERS, CLUSTER.credentials, Path("kubectl"), Path(folder)), seed, options.bytes_max)
             try:
                 run.prepare()
                 for number in range(len(run.sources)):

@@ -5,12 +5,11 @@ They run on the host m3, which has no worker, under a second address. So they en
 from collections.abc import Callable
 from pathlib import Path
 
-from Tests.Support.Harness.api import kubeconfig
+from Tests.Support.Harness.api import Credentials, kubeconfig
 from Tests.Support.Harness.devcluster import DevCluster
 from Tests.Support.Harness.processes import Processes
 from Tests.Support.Harness.waiting import Patience
 
-from .growth import connect
 from .persistent import PersistentClient
 from .tree import get, text
 
@@ -46,7 +45,8 @@ class Cluster(DevCluster):
 
     def start(self) -> None:
         self.up()
-        self.client = connect(self, self.folder, PersistentClient)
+        credentials = Credentials.extract((self.state / "kubeconfig").read_text(), self.folder)
+        self.client = PersistentClient(["127.0.0.1"], credentials, Path("kubectl"), self.folder, self.port())
         self.on(HOST, f"ip address add {ADDRESS}/24 dev eth0")
         self._start_runtime()
         self._start_kubelet()
