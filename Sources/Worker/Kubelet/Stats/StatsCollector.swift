@@ -1,5 +1,5 @@
 // Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
-// and the disk. One collection serves all callers for a second. `VolumeMeter` measures the volumes.
+// and the disk. One collection serves all requests until a second after its end. `VolumeMeter` measures the volumes.
 // A figure that cannot be read is never reported as 0: the collection fails, and nothing is decided from it.
 import API
 import CRI
@@ -8,6 +8,7 @@ import Logging
 import NodeHost
 import PodStorage
 import Pods
+import Polling
 import Synchronization
 import System
 
@@ -21,7 +22,7 @@ package final class StatsCollector: Sendable {
         var at: Nanoseconds
     }
     private struct State {
-        var last: (stats: NodeStats, at: Nanoseconds)?
+        var last: (result: Result<NodeStats, RuntimeError>, endedAt: Nanoseconds)?
         /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
         /// The last computed CPU rate of each cgroup in nanocores, by path.
@@ -34,6 +35,7 @@ package final class StatsCollector: Sendable {
     private let loop: KubeletLoop
     private let logger: Logger
     private let state = Mutex(State())
+    private let turn: AsyncSemaphore = AsyncSemaphore(1)
     let meter: VolumeMeter
 
     package init(executor: PodExecutor, loop: KubeletLoop, logger: Logger) {
@@ -52,12 +54,23 @@ package final class StatsCollector: Sendable {
         }
     }
 
+    /// The running or the recent collection. Its failure is shared too, so that requests do not wait in turn for a
+    /// runtime that is silent.
     package func collect() async throws(RuntimeError) -> NodeStats {
-        if let last = state.withLock({ $0.last }), Clock.steady() &- last.at < Self.cacheTTL { return last.stats }
-        return try await collectAgain()
+        await turn.acquire()
+        defer { turn.release() }
+        if let last = state.withLock({ $0.last }), Clock.steady() &- last.endedAt < Self.cacheTTL {
+            return try last.result.get()
+        }
+        // In a task of its own, because a client that leaves must not cancel it for the others.
+        let result: Result<NodeStats, RuntimeError> = await Task {
+            do throws(RuntimeError) { return .success(try await collectAgain()) } catch { return .failure(error) }
+        }.value
+        state.withLock { $0.last = (result, Clock.steady()) }
+        return try result.get()
     }
 
-    /// Collects, however recent the last collection is.
+    /// Collects for this caller alone, so that no figure is older than the call.
     func collectAgain() async throws(RuntimeError) -> NodeStats {
         meter.learn(executor.volumes.local.takeOpened())
         await meter.update(await podsWithVolumes())
@@ -88,16 +101,14 @@ package final class StatsCollector: Sendable {
         stats.claims = meter.claims.known
         stats.imageFS = await imageFileSystem(stats.nodeFS)
         stats.rateWindow = now &- (state.withLock { $0.rates.values.map(\.since).min() } ?? now)
-        let snapshot = stats
         // Keep cached values only for the cgroups and pods that still exist.
         let podPaths = stats.pods.flatMap { pod in [pod.cgroupPath] + pod.containers.map(\.cgroupPath) }
         let paths = Set(podPaths + stats.systemContainers.map(\.cgroupPath) + ["/"])
         state.withLock { state in
-            state.last = (snapshot, now)
             state.samples = state.samples.filter { paths.contains($0.key) }
             state.rates = state.rates.filter { paths.contains($0.key) }
         }
-        return snapshot
+        return stats
     }
 
     // MARK: the node

@@ -101,7 +101,7 @@ final class EvictionLoop: Sendable {
     private func check() async {
         _ = await removeContainers { $0["status", "reason"] == "Evicted" }
         do throws(RuntimeError) {
-            let usage = try await stats.collect()
+            let usage = try await stats.collectAgain()
             isBlind.store(false, ordering: .relaxed)
             var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }
             stats.meter.hurry(on: decision.shortDevices)
