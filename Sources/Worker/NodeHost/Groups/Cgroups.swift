@@ -142,7 +142,8 @@ package struct Cgroups: Sendable {
     }
 
     private func removeTree(_ path: String, _ killsProcesses: Bool) throws(FileError) {
-        guard Files.isRealDirectory(path) else { return }
+        // Most cgroups are empty by now, and each has dozens of files.
+        guard rmdir(path) != 0, Files.isRealDirectory(path) else { return }
         for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
             try removeTree(path + "/" + name, killsProcesses)
         }

@@ -32,8 +32,9 @@ package struct RuntimeMetrics: Sendable {
     /// The metric label of a CRI method: `run_podsandbox`, `create_container`.
     package static func operation(_ method: String) -> String {
         var text = ""
-        for character in method.replacing("PodSandbox", with: "Podsandbox") {
-            if character.isUppercase, !text.isEmpty { text += "_" }
+        for character in method {
+            let isInPodSandbox: Bool = character == "S" && text.hasSuffix("pod")
+            if character.isUppercase, !text.isEmpty, !isInPodSandbox { text += "_" }
             text += character.lowercased()
         }
         return text
