@@ -14,33 +14,42 @@ package struct Discovery: Sendable {
         var versions: [String]
     }
 
+    /// Resources by group and version, in the order of their plurals.
+    private typealias Index = [String: [String: [ResourceSchema]]]
+
     let groups: [Group]
-    private let resources: [ResourceSchema]
+    let groupsByName: [String: Group]
+    private let index: Index
     /// The encoded documents of aggregated discovery, by path and version, such as `/apis v2`.
     private let aggregated: [String: ByteBuffer]
     let etag: String
 
     /// `served` are this master's own resources, and `remote` the versions of aggregated API servers.
     init(_ served: [ResourceSchema], remote: [RemoteVersion] = []) {
-        resources = served
+        let index: Index = Dictionary(grouping: served, by: \.group).mapValues { schemas in
+            Dictionary(grouping: schemas.sorted { $0.plural < $1.plural }, by: \.version)
+        }
+        self.index = index
         groups = Self.ordered(Self.groups(served), served, remote)
+        groupsByName = Dictionary(groups.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
         let coreGroups = groups.filter { $0.name.isEmpty }
         let namedGroups = groups.filter { !$0.name.isEmpty }
         var documents: [String: ByteBuffer] = [:]
         for version in ["v2", "v2beta1"] {
-            documents["/api \(version)"] = Wire.buffer(Self.document(coreGroups, served, [], version))
-            documents["/apis \(version)"] = Wire.buffer(Self.document(namedGroups, served, remote, version))
+            documents["/api \(version)"] = Wire.buffer(Self.document(coreGroups, index, [], version))
+            documents["/apis \(version)"] = Wire.buffer(Self.document(namedGroups, index, remote, version))
         }
         aggregated = documents
         etag = "\"\(Fingerprint.text(documents.keys.sorted().compactMap { documents[$0] }))\""
     }
 
     private static func groups(_ served: [ResourceSchema]) -> [Group] {
-        var groups: [Group] = []
+        var (groups, positions): ([Group], [String: Int]) = ([], [:])
         for resource in served {
-            if let i = groups.firstIndex(where: { $0.name == resource.group }) {
+            if let i = positions[resource.group] {
                 if !groups[i].versions.contains(resource.version) { groups[i].versions.append(resource.version) }
             } else {
+                positions[resource.group] = groups.count
                 groups.append(Group(name: resource.group, versions: [resource.version]))
             }
         }
@@ -48,9 +57,7 @@ package struct Discovery: Sendable {
         return groups
     }
 
-    func resources(_ group: String, _ version: String) -> [ResourceSchema] {
-        resources.filter { $0.group == group && $0.version == version }.sorted { $0.plural < $1.plural }
-    }
+    func resources(_ group: String, _ version: String) -> [ResourceSchema] { index[group]?[version] ?? [] }
 
     /// The aggregated document of `/api` or `/apis`.
     /// `version` is that of the discovery format, `v2` or `v2beta1`; nil is returned for any other.
@@ -60,16 +67,14 @@ package struct Discovery: Sendable {
 /// Aggregated discovery.
 extension Discovery {
     private static func document(
-        _ groups: [Group], _ served: [ResourceSchema], _ remote: [RemoteVersion], _ version: String
+        _ groups: [Group], _ index: Index, _ remote: [RemoteVersion], _ version: String
     ) -> JSON {
         let items = groups.map { group -> JSON in
             let versions = group.versions.map { version -> JSON in
                 if let remoteVersion = remote.first(where: { $0.group == group.name && $0.version == version }) {
                     return Self.versionEntry(remoteVersion)
                 }
-                let schemas = served.filter { $0.group == group.name && $0.version == version }.sorted {
-                    $0.plural < $1.plural
-                }
+                let schemas = index[group.name]?[version] ?? []
                 return [
                     "version": .string(version), "resources": .array(schemas.map(resourceEntry)), "freshness": "Current"
                 ]
@@ -122,7 +127,7 @@ extension Discovery {
     }
 
     func group(_ name: String) -> JSON? {
-        guard let group = groups.first(where: { $0.name == name }), !name.isEmpty else { return nil }
+        guard let group = groupsByName[name], !name.isEmpty else { return nil }
         var json = Self.groupEntry(group)
         json["kind"] = "APIGroup"
         json["apiVersion"] = "v1"

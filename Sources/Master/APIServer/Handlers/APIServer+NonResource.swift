@@ -74,7 +74,7 @@ extension APIServer {
         let parts = path.split(byte: "/").map(String.init)
         guard let root = parts.first else { return false }
         if root == "api" { return true }
-        return root == "apis" && parts.count > 2 && discovery.groups.contains { $0.name == parts[1] }
+        return root == "apis" && parts.count > 2 && discovery.groupsByName[parts[1]] != nil
     }
 
     private var versionInfo: JSON {
