@@ -12,6 +12,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     struct Create: ReportingCommand, DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "create",
             abstract: "Save the cluster's data and identity to one file. The word 'create' may be left out.",
             discussion: """
                 Run it on a master. The file holds the identity's keys: keep it where only administrators can read \
@@ -47,6 +48,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     struct List: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the backups of this machine and the offsite ones, with their age.",
             discussion: "Exits with 1 if the offsite backups cannot be listed.")
         @Argument(

@@ -15,6 +15,7 @@ struct OffsiteCommand: ParsableCommand {
 
     struct Enable: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "enable",
             abstract: "Make a first backup, and store the settings if it works.",
             discussion: "Every master needs age, rclone and restic. Repeat the command to change the settings.")
 
@@ -61,7 +62,8 @@ struct OffsiteCommand: ParsableCommand {
     }
 
     struct Run: AsyncParsableCommand, ActingCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Make a backup now.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "run", abstract: "Make a backup now.")
 
         @OptionGroup var options: Options
 
@@ -70,6 +72,7 @@ struct OffsiteCommand: ParsableCommand {
 
     struct Resume: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "resume",
             abstract: "Let a restored cluster go on with the backups of its original.")
 
         @OptionGroup var options: Options
@@ -79,6 +82,7 @@ struct OffsiteCommand: ParsableCommand {
 
     struct Disable: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "disable",
             abstract: "Make no more backups. Those at the remote stay.")
 
         @OptionGroup var consent: ConsentOptions
@@ -90,6 +94,7 @@ struct OffsiteCommand: ParsableCommand {
     /// A master's service runs this in its sandbox.
     struct Try: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "try",
             abstract: "Send a small file the way of a backup, with the settings on standard input.",
             shouldDisplay: false)
 

@@ -26,6 +26,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct List: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list",
             abstract: "Show each claim with its node, size, usage and the age of its last copy.")
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
@@ -35,6 +36,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct Copies: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "copies",
             abstract: "Show the copies of a claim in the offsite backup.")
         @OptionGroup var claim: Claim
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
@@ -47,6 +49,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct Restore: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "restore",
             abstract: "Give a claim its data from the offsite backup.",
             discussion: """
                 The claims that were copied at the same moment are restored with it. Their pods are deleted, and their \
@@ -89,6 +92,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct Move: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "move",
             abstract: "Take a claim's volume to another node, with the other volumes of its pods.",
             discussion: "The pods stop only for the last changes. You can interrupt and repeat the command.")
         @OptionGroup var claim: Claim
@@ -106,6 +110,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct AcceptLoss: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "accept-loss",
             abstract: "Let the pods of a claim whose data is lost start with an empty volume.",
             discussion: """
                 It counts once, for the loss that 'tern doctor' shows now. If the volume's node has left the cluster, \
@@ -122,6 +127,7 @@ struct VolumeCommand: ParsableCommand {
 
     struct Erase: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "erase",
             abstract: "Erase the volume of a deleted claim now, which its node would keep for a day.",
             discussion: "It also erases what a restore or a move has replaced, but never data in use.")
         @OptionGroup var claim: Claim

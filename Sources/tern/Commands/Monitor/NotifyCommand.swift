@@ -15,6 +15,7 @@ struct NotifyCommand: ParsableCommand {
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show who is told, without the secret part of a URL.",
             discussion: "Exits with 1 if the leader's last message was not taken, or if the cluster was restored.")
 
@@ -28,6 +29,7 @@ struct NotifyCommand: ParsableCommand {
 
     struct Enable: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "enable",
             abstract: "Let each master send a test, and store the settings if all arrive.",
             discussion: "A URL may have USER:PASSWORD@ before its host. Repeat the command to replace all settings.")
 
@@ -65,6 +67,7 @@ struct NotifyCommand: ParsableCommand {
 
     struct Test: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "test",
             abstract: "Let each master send a test message and a sign of life.")
 
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
@@ -74,6 +77,7 @@ struct NotifyCommand: ParsableCommand {
 
     struct Resume: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "resume",
             abstract: "Let a restored cluster go on with the receivers of its original.")
 
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
@@ -83,6 +87,7 @@ struct NotifyCommand: ParsableCommand {
 
     struct Disable: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "disable",
             abstract: "Send nothing any more, and forget the URLs.")
 
         @OptionGroup var consent: ConsentOptions

@@ -38,6 +38,7 @@ struct ConfigCommand: ParsableCommand {
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show the stored flags, and whether each machine runs with them.",
             discussion: "Exits with 1 if a machine has other flags, or does not answer.")
 
@@ -72,6 +73,7 @@ struct ConfigCommand: ParsableCommand {
 
     struct Unset: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "unset",
             abstract: "Remove flags: tern config unset masters event-ttl")
 
         @Argument(help: scopeHelp) var scope: ClusterConfig.Scope
@@ -83,6 +85,7 @@ struct ConfigCommand: ParsableCommand {
 
     struct Apply: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "apply",
             abstract: "Give every machine the stored flags, as after a restore or an interrupted change.")
 
         @OptionGroup var waiting: Waiting
@@ -93,6 +96,7 @@ struct ConfigCommand: ParsableCommand {
     /// A service runs this, so that the check has its rights and cannot end it.
     struct Check: ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "check",
             abstract: "Read the flags of a service and their files, and start nothing.", shouldDisplay: false)
 
         @Argument var scope: ClusterConfig.Scope

@@ -19,6 +19,7 @@ struct EncryptionCommand: ParsableCommand {
 
     struct Status: ReportingCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Count the stored values by resource and key, as they are in the store.")
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup var options: Options
@@ -28,6 +29,7 @@ struct EncryptionCommand: ParsableCommand {
 
     struct Enable: ActingCommand {
         static let configuration = CommandConfiguration(
+            commandName: "enable",
             abstract: "Make a key for a cluster that does not encrypt yet.")
         @OptionGroup var options: Options
 
@@ -35,14 +37,16 @@ struct EncryptionCommand: ParsableCommand {
     }
 
     struct Rotate: ActingCommand {
-        static let configuration = CommandConfiguration(abstract: "Add a new key, which encrypts from now on.")
+        static let configuration = CommandConfiguration(
+            commandName: "rotate", abstract: "Add a new key, which encrypts from now on.")
         @OptionGroup var options: Options
 
         func run() throws { try options.encryption(changes: true).rotate() }
     }
 
     struct Prune: DestroyingCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove the keys that no stored value needs.")
+        static let configuration = CommandConfiguration(
+            commandName: "prune", abstract: "Remove the keys that no stored value needs.")
         @OptionGroup var consent: ConsentOptions
         @OptionGroup var options: Options
 

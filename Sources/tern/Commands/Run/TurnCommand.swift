@@ -14,6 +14,7 @@ struct TurnCommand: ParsableCommand {
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show who holds the turn.", discussion: "Exits with 1 if the turn is overdue.")
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
@@ -23,6 +24,7 @@ struct TurnCommand: ParsableCommand {
 
     struct Ask: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "ask",
             abstract: "Say whether a machine may go now, and take nothing.", discussion: "Exits with 1 if it may not.")
         @Argument(help: "The name of a master or node.") var machine: String
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
@@ -35,6 +37,7 @@ struct TurnCommand: ParsableCommand {
 
     struct Take: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "take",
             abstract: "Announce work on a machine, if the cluster can do without it.",
             discussion: "The turn stays until 'tern turn release'. Repeat the command to give the work more time.")
         @Argument(help: "The name of a master or node.") var machine: String
@@ -59,6 +62,7 @@ struct TurnCommand: ParsableCommand {
 
     struct Release: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "release",
             abstract: "End announced work once its machine is back, or give up the work of a command.")
         @Argument(help: "The machine or ID of your announced work. Without it, the command asks, and ends any work.")
         var name: String?
@@ -75,6 +79,7 @@ struct TurnCommand: ParsableCommand {
 
     struct Resume: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "resume",
             abstract:
                 "Finish the work of a command that has stopped, or undo its change of flags. Run it on any master.")
         @Option(help: "How long a machine may take to come back.") var timeout: TimeLength = TimeLength(seconds: 300)
