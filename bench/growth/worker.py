@@ -43,7 +43,9 @@ def _service(number: int, namespace: str) -> list[Item]:
 
 
 def _log(place: Place) -> None:
-    _wait_for_pods(place)
+    """Waits for its own pod alone, because a list would cost more beside many."""
+    path = f"/api/v1/namespaces/{place.namespace}/pods/logged"
+    PATIENCE.wait("the pod runs", lambda: place.system.client.read(path)["status"]["phase"] == "Running")
     reading("/api/v1/namespaces/NAMESPACE/pods/logged/log")(place)
 
 
