@@ -22,6 +22,9 @@ package final class LiveCatalogue: Sendable {
         var builtIn: SchemaTable
         /// The CRDs by store key: the revision of each, and the resources that it defines, one for each version.
         var definitions: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
+        /// The resources of all `definitions`, in the order of their keys.
+        var defined: [(key: Key, resource: ResourceSchema)] = []
+        var cursor: ChangeCursor = ChangeCursor()
         /// Called before a request can see the new catalogue.
         var beforeChangeCallbacks: [@Sendable (SchemaTable) -> Void] = []
         /// Called after requests can see the new catalogue.
@@ -163,29 +166,22 @@ extension LiveCatalogue {
 extension LiveCatalogue.Builder {
     /// Reloads the CRDs from `view`, and returns whether their resources may have changed.
     fileprivate mutating func reloadDefinitions(_ view: KVView, _ schemaCache: SchemaCache) -> Bool {
-        var loaded: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
-        var (hasChanged, addedCount) = (false, 0)
-        view.forEach(.prefix(Key(StoreKey.prefix(Definition.resource)))) { kv in
-            if let cached = definitions[kv.key], cached.revision == kv.modRevision {
-                loaded[kv.key] = cached
-            } else {
-                loaded[kv.key] = (kv.modRevision, Definition.resources(kv, schemaCache))
-                // A CRD defines nothing until it is established.
-                let counts: [Int?] = [definitions[kv.key]?.resources.count, loaded[kv.key]?.resources.count]
-                if counts.contains(where: { $0 ?? 0 > 0 }) { hasChanged = true }
-                if counts[0] == nil { addedCount += 1 }
-            }
-            return true
+        var hasChanged: Bool = false
+        for key in cursor.advance(to: view, prefix: Key(StoreKey.prefix(Definition.resource))) {
+            definitions[key] = view.get(key).map { ($0.modRevision, Definition.resources($0, schemaCache)) }
+            let resources: [ResourceSchema] = definitions[key]?.resources ?? []
+            let start: Int = defined.lastIndex { $0.key < key }.map { $0 + 1 } ?? 0
+            let old: Range<Int> = start..<(defined[start...].firstIndex { $0.key != key } ?? defined.endIndex)
+            // A CRD defines nothing until it is established.
+            if !old.isEmpty || !resources.isEmpty { hasChanged = true }
+            defined.replaceSubrange(old, with: resources.map { (key, $0) })
         }
-        let hasLost: Bool = loaded.count - addedCount < definitions.count
-        definitions = loaded
-        return hasChanged || hasLost
+        return hasChanged
     }
 
     /// The built-in kinds plus the defined ones. A definition of a built-in resource is ignored.
     fileprivate var schema: SchemaTable {
         let builtInNames = Set(builtIn.resources.map(\.resource.groupResource))
-        let defined = definitions.sorted { $0.key < $1.key }.flatMap(\.value.resources)
-        return builtIn.adding(defined.filter { !builtInNames.contains($0.resource.groupResource) })
+        return builtIn.adding(defined.map(\.resource).filter { !builtInNames.contains($0.resource.groupResource) })
     }
 }
