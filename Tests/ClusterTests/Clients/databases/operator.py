@@ -6,12 +6,14 @@ one refuses to make a database smaller. The environment gives the address and th
 """
 
 import os
+import time
 
 import kopf
 import kubernetes
 
 LABEL = "example.com/database"
 DEFAULT_SIZE = 10
+NUDGE_SECONDS = 10
 
 
 @kopf.on.startup()
@@ -73,6 +75,10 @@ def follow(name: str, namespace: str, status: kopf.Status, patch: kopf.Patch, re
     phase = "Ready" if any(ready.get((namespace, name), [])) else "Starting"
     if status.get("phase") != phase:
         patch.status["phase"] = phase
+    # If the answer to the patch that adds its finalizer is lost, kopf 1.45 calls no handler until the next change.
+    step = int(time.time()) // NUDGE_SECONDS
+    if (namespace, name) not in ready and status.get("nudge") != step:
+        patch.status["nudge"] = step
 
 
 @kopf.on.mutate("databases", operations=["CREATE"])
