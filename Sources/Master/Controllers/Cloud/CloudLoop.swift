@@ -14,8 +14,6 @@ private struct CloudChanges: Sendable {
 private struct CloudMemory: Sendable {
     var sharing: AddressSharing = AddressSharing()
     var nodeNames: [String] = []
-    /// False once the provider has said that it manages no routes.
-    var managesRoutes: Bool = true
     /// The objects whose reconciliation has failed.
     var failed: CloudChanges = CloudChanges()
     /// When the next look at everything is due, by `MonotonicClock`; nil if there has been none.
@@ -93,8 +91,7 @@ private struct CloudRound {
         var total = ReconcileResult()
         let failed: CloudChanges = exchange(&memory.failed, with: CloudChanges())
         let nodes: [NodeView] = changes.nodes.union(failed.nodes).sorted().compactMap { caches.nodes.get($0) }
-        let needsAllNodes: Bool = !changes.nodes.isEmpty && (memory.managesRoutes || !provider.isAnnouncedByWorkers)
-        let allNodes: [NodeView]? = needsAllNodes ? caches.nodes.all : nil
+        let allNodes: [NodeView]? = changes.nodes.isEmpty ? nil : caches.nodes.all
         guard leader.mayAct else { return total }
         for node in nodes {
             let result: ReconcileResult = await syncNode(node)
@@ -109,7 +106,7 @@ private struct CloudRound {
         let services: [JSON] = read(keys, into: &memory.sharing)
         guard leader.mayAct else { return total }
         for service in services { total.merge(await syncLoadBalancer(service, &memory)) }
-        if let allNodes { total.merge(await syncRoutes(allNodes, &memory)) }
+        if let allNodes { total.merge(await syncRoutes(allNodes)) }
         return total
     }
 
@@ -126,11 +123,11 @@ private struct CloudRound {
         return services.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    private func syncRoutes(_ nodes: [NodeView], _ memory: inout CloudMemory) async -> ReconcileResult {
+    private func syncRoutes(_ nodes: [NodeView]) async -> ReconcileResult {
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
         // A provider that does not answer is asked again with the next look at everything.
         do throws(CloudError) {
-            memory.managesRoutes = try await provider.ensureRoutes(routes)
+            _ = try await provider.ensureRoutes(routes)
             return ReconcileResult()
         } catch {
             // One call covers all routes, so one node gets the event.

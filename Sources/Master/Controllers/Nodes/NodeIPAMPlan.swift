@@ -12,7 +12,10 @@ package enum NodeIPAMPlan {
         let addressed = pods.filter { !$0.isOnHostNetwork && !$0.isFinished }
         var pools = ranges.map { Pool(range: $0, pods: addressed) }
         for text in nodes.flatMap(\.podCIDRs) { for i in pools.indices { pools[i].markUsed(text) } }
-        let incomplete = nodes.filter { lacksFamily($0, ranges) }
+        // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
+        let incomplete = nodes.filter { node in
+            !node.podFamilies.contains(nil) && ranges.contains { !node.podFamilies.contains($0.family) }
+        }
         var changes: [Change] = []
         // Returning nodes come first, because the last free CIDRs may be theirs.
         let returning = Set(incomplete.map(\.name).filter { name in pools.contains { $0.earlier(of: name) != nil } })
@@ -37,11 +40,6 @@ package enum NodeIPAMPlan {
             changes.append(.patch(.nodes, node.target, .merge, patch))
         }
         return changes
-    }
-
-    /// Whether the plan gives a node a CIDR. One with a CIDR that cannot be parsed, a nil family, is left alone.
-    static func lacksFamily(_ node: NodeView, _ ranges: [PodRange]) -> Bool {
-        !node.podFamilies.contains(nil) && ranges.contains { !node.podFamilies.contains($0.family) }
     }
 
     /// Whether a node has fewer pod CIDRs than the cluster has IP families.

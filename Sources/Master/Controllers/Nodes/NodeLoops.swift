@@ -44,9 +44,6 @@ struct NodeLoops: ControllerArea {
         }
         eviction = Self.eviction(setup)
         ranges = Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
-            if caches.nodes.all(where: { NodeIPAMPlan.lacksFamily($0, options.podRanges) }).isEmpty {
-                return ReconcileResult()
-            }
             let nodes = caches.nodes.all
             let complete = Set(nodes.filter { !NodeIPAMPlan.isIncomplete($0, options.podRanges) }.map(\.name))
             let pods = complete.count == nodes.count ? [] : caches.pods.all { !complete.contains($0.nodeName) }
