@@ -42,8 +42,7 @@ def _kind_row(kind: str, resource: Resource) -> Row:
     if "delete" not in resource.verbs:
         linear = "each binding names the user, who is refused" if kind in _REVIEWS_OF_BOUND_USER else ""
         return row(crowd_of("RoleBinding"), partial(_review, kind), linear=linear, is_read=True)
-    linear = "each quota of the namespace may count it" if kind == "ResourceQuota" else ""
-    return row(crowd_of(kind, resource.is_namespaced), partial(_life, kind), linear=linear)
+    return row(crowd_of(kind, resource.is_namespaced), partial(_life, kind))
 
 
 def _path_row(path: str) -> Row:
