@@ -100,7 +100,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: "A majority of the masters does not answer: the cluster refuses writes"
-        mend: "start the missing masters (systemctl start tern-master); if their disks are lost: tern restore"
+        mend: "start the missing masters (systemctl start tern-master); if their disks are lost: tern member recover on a surviving master, or tern restore if there is none"
   - eval_time: 2m
     alertname: TernNoLeader
     exp_alerts:

@@ -25,7 +25,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "A majority of the masters does not answer: the cluster refuses writes"
-      mend: "start the missing masters (systemctl start tern-master); if their disks are lost: tern restore"
+      mend: "start the missing masters (systemctl start tern-master); if their disks are lost: tern member recover on a surviving master, or tern restore if there is none"
   - alert: TernMasterDown
     expr: up{job="tern-master"} == 0 unless on () max(tern_planned_work{job="tern-master"}) == 1
     for: 2m
