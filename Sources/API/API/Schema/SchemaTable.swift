@@ -10,8 +10,8 @@ package final class SchemaTable: Sendable {
     package let resources: [ResourceSchema]
     /// The resources that this version serves, in table order.
     package let served: [ResourceSchema]
-    private let byResource: [GroupVersionResource: Int]
-    private let byKind: [GroupVersionKind: Int]
+    private let byResource: [GroupVersionResource: ResourceSchema]
+    private let byKind: [GroupVersionKind: ResourceSchema]
     private let definitionTable: DefinitionTable
 
     /// The built-in kinds, for code that needs no others.
@@ -23,24 +23,37 @@ package final class SchemaTable: Sendable {
         self.init(scan.resources, DefinitionTable(scan))
     }
 
-    private init(_ resources: [ResourceSchema], _ definitionTable: DefinitionTable) {
+    /// Takes the indexes from `earlier`, and updates them for the resources that differ. If several resources have the
+    /// same name or kind, the first one counts.
+    private init(_ resources: [ResourceSchema], _ definitionTable: DefinitionTable, earlier: SchemaTable? = nil) {
         self.resources = resources
         self.definitionTable = definitionTable
         served = resources.filter(\.isServed)
-        byResource = Dictionary(
-            resources.enumerated().map { ($1.resource, $0) }, uniquingKeysWith: { first, _ in first })
-        byKind = Dictionary(resources.enumerated().map { ($1.kind, $0) }, uniquingKeysWith: { first, _ in first })
+        var byResource: [GroupVersionResource: ResourceSchema] = earlier?.byResource ?? [:]
+        var byKind: [GroupVersionKind: ResourceSchema] = earlier?.byKind ?? [:]
+        let changed: [ResourceSchema] = resources.changed(from: earlier?.resources ?? [], by: ===)
+        for schema in changed { (byResource[schema.resource], byKind[schema.kind]) = (nil, nil) }
+        let groups: Set<String> = Set(changed.map(\.group))
+        let (plurals, kinds) = (Set(changed.map(\.resource.resource)), Set(changed.map(\.kind.kind)))
+        for schema in resources where groups.contains(schema.group) {
+            if plurals.contains(schema.resource.resource), byResource[schema.resource] == nil {
+                byResource[schema.resource] = schema
+            }
+            if kinds.contains(schema.kind.kind), byKind[schema.kind] == nil { byKind[schema.kind] = schema }
+        }
+        (self.byResource, self.byKind) = (byResource, byKind)
     }
 
-    /// Returns a new table with `additional` appended to the resources of this one.
-    package func adding(_ additional: [ResourceSchema]) -> SchemaTable {
-        SchemaTable(resources + additional, definitionTable)
+    /// Returns a new table with `additional` appended to the resources of this one. That is quicker if `earlier` has
+    /// nearly the same resources as the result.
+    package func adding(_ additional: [ResourceSchema], earlier: SchemaTable? = nil) -> SchemaTable {
+        SchemaTable(resources + additional, definitionTable, earlier: earlier ?? self)
     }
 
-    package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name].map { resources[$0] } }
+    package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name] }
 
     /// The resource that stores a kind.
-    package func resource(kind: GroupVersionKind) -> ResourceSchema? { byKind[kind].map { resources[$0] } }
+    package func resource(kind: GroupVersionKind) -> ResourceSchema? { byKind[kind] }
 
     /// The definition with a full name (`io.k8s.api.core.v1.Pod`).
     package func type(named name: String) -> TypeSchema? { definitionTable.ids[name].map(type) }

@@ -64,13 +64,13 @@ package final class LiveCatalogue: Sendable {
                 published.withLock { $0.revision = view.revision.rawValue }
                 return []
             }
-            let schema = builder.schema
+            let before: SchemaTable = published.withLock { $0.catalogue.schema }
+            let schema = builder.schema(after: before)
             for callback in builder.beforeChangeCallbacks { callback(schema) }
-            let before: [ResourceSchema] = published.withLock { $0.catalogue.schema.served }
             published.withLock {
                 $0 = Published(catalogue: $0.catalogue.replacing(schema), revision: view.revision.rawValue)
             }
-            let servesTheSame: Bool = before.elementsEqual(schema.served) { old, new in
+            let servesTheSame: Bool = before.served.elementsEqual(schema.served) { old, new in
                 old === new
                     || (old.resource, old.kind, old.isNamespaced, old.verbs)
                         == (new.resource, new.kind, new.isNamespaced, new.verbs)
@@ -90,7 +90,7 @@ package final class LiveCatalogue: Sendable {
     package func replace(_ schema: SchemaTable) {
         let callbacks = builder.withLock { builder -> [@Sendable () -> Void] in
             builder.builtIn = schema
-            let schema = builder.schema
+            let schema = builder.schema(after: published.withLock { $0.catalogue.schema })
             for callback in builder.beforeChangeCallbacks { callback(schema) }
             published.withLock { $0.catalogue = $0.catalogue.replacing(schema) }
             return builder.afterChangeCallbacks
@@ -180,8 +180,12 @@ extension LiveCatalogue.Builder {
     }
 
     /// The built-in kinds plus the defined ones. A definition of a built-in resource is ignored.
-    fileprivate var schema: SchemaTable {
-        let builtInNames = Set(builtIn.resources.map(\.resource.groupResource))
-        return builtIn.adding(defined.map(\.resource).filter { !builtInNames.contains($0.resource.groupResource) })
+    fileprivate func schema(after earlier: SchemaTable) -> SchemaTable {
+        let groupsByPlural: [String: [String]] = Dictionary(
+            builtIn.resources.map { ($0.resource.resource, [$0.group]) }, uniquingKeysWith: +)
+        let custom: [ResourceSchema] = defined.map(\.resource).filter {
+            groupsByPlural[$0.resource.resource]?.contains($0.group) != true
+        }
+        return builtIn.adding(custom, earlier: earlier)
     }
 }

@@ -157,24 +157,26 @@ struct FeedState {
     var closing: [WatcherID: ClosingWatch] = [:]
     private(set) var hubsByPrefix: [String: ResourceHub] = [:]
     private var hubsByResource: [GroupVersionResource: ResourceHub] = [:]
+    private var served: [ResourceSchema] = []
 
     init(_ resources: [ResourceSchema]) { _ = serve(resources) }
 
     /// Keeps a hub for each of these resources; returns the hubs of resources that are no longer served.
     mutating func serve(_ resources: [ResourceSchema]) -> [ResourceHub] {
-        var oldHubs = hubsByResource
-        hubsByResource = [:]
-        for schema in resources where schema.verbs.contains("watch") && hubsByResource[schema.resource.stored] == nil {
-            let name = schema.resource.stored
-            if let hub = oldHubs[name], hub.edition == schema.custom?.traits.edition {
-                hubsByResource[name] = hub
-                oldHubs[name] = nil
-            } else {
-                hubsByResource[name] = newHub(schema)
-            }
+        let changed: [ResourceSchema] = resources.changed(from: exchange(&served, with: resources), by: ===)
+        var oldHubs: [GroupVersionResource: ResourceHub] = [:]
+        for schema in changed {
+            guard let hub = hubsByResource.removeValue(forKey: schema.resource.stored) else { continue }
+            (oldHubs[hub.resource], hubsByPrefix[hub.prefix]) = (hub, nil)
         }
-        hubsByPrefix = Dictionary(
-            hubsByResource.values.map { ($0.prefix, $0) }, uniquingKeysWith: { first, _ in first })
+        let plurals: Set<String> = Set(changed.map(\.resource.resource))
+        for schema in resources where plurals.contains(schema.resource.resource) && schema.verbs.contains("watch") {
+            let name = schema.resource.stored
+            guard hubsByResource[name] == nil else { continue }
+            let isKept: Bool = oldHubs[name]?.edition == schema.custom?.traits.edition
+            let hub: ResourceHub = (isKept ? oldHubs.removeValue(forKey: name) : nil) ?? newHub(schema)
+            (hubsByResource[name], hubsByPrefix[hub.prefix]) = (hub, hub)
+        }
         return Array(oldHubs.values)
     }
 

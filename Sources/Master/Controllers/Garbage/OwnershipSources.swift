@@ -26,7 +26,8 @@ final class OwnershipSources: Sendable {
     private struct State {
         /// The informers by group and resource, without the version.
         var sources: [String: Source] = [:]
-        var kinds: [GroupVersionKind: ServedResource] = [:]
+        /// The resources for which `sources` was last updated.
+        var served: [ServedResource] = []
         var isStopped = false
         var task: Task<Void, Never>?
     }
@@ -82,14 +83,19 @@ final class OwnershipSources: Sendable {
     /// Starts and stops informers to match the served resources. Returns the newly started ones.
     private func syncInformers() -> [Source] {
         let all = served.current()
-        let wanted = ServedResources.oneVersionEach(of: all).filter {
-            $0.allows("list") && $0.allows("watch") && $0.resource.resource != "events"
-        }
         let (started, obsolete) = state.withLock { state -> ([Source], [Source]) in
             if state.isStopped { return ([], []) }
-            state.kinds = Dictionary(all.map { ($0.kind, $0) }, uniquingKeysWith: { first, _ in first })
-            var unmatched = state.sources
-            state.sources = [:]
+            let changed: [ServedResource] = all.changed(from: exchange(&state.served, with: all), by: ==)
+            let plurals: Set<String> = Set(changed.map(\.resource.resource))
+            let names: Set<String> = Set(changed.map(\.resource.groupResource))
+            let versions: [ServedResource] = all.filter {
+                plurals.contains($0.resource.resource) && names.contains($0.resource.groupResource)
+            }
+            let wanted = ServedResources.oneVersionEach(of: versions).filter {
+                $0.allows("list") && $0.allows("watch") && $0.resource.resource != "events"
+            }
+            var unmatched: [String: Source] = [:]
+            for name in names { unmatched[name] = state.sources.removeValue(forKey: name) }
             var started: [Source] = []
             for wantedResource in wanted {
                 var source = unmatched.removeValue(forKey: wantedResource.resource.groupResource)
@@ -146,12 +152,12 @@ final class OwnershipSources: Sendable {
     /// The resource of a kind, in whatever version is served.
     func resource(of kind: GroupVersionKind) -> ServedResource? {
         state.withLock { state in
-            state.kinds[kind]
-                ?? state.kinds.values.first { $0.kind.group == kind.group && $0.kind.kind == kind.kind }
+            state.served.first { $0.kind == kind }
+                ?? state.served.first { $0.kind.group == kind.group && $0.kind.kind == kind.kind }
         }
     }
 
     func kind(of resource: GroupVersionResource) -> GroupVersionKind? {
-        state.withLock { $0.kinds.values.first { $0.resource == resource }?.kind }
+        state.withLock { $0.served.first { $0.resource == resource }?.kind }
     }
 }

@@ -8,9 +8,9 @@ package struct ServedResource: Sendable, Hashable {
     package var resource: GroupVersionResource
     package var kind: GroupVersionKind
     package var isNamespaced: Bool
-    package var verbs: Set<String>
+    package var verbs: [String]
 
-    package init(_ resource: GroupVersionResource, kind: String, isNamespaced: Bool, verbs: Set<String>) {
+    package init(_ resource: GroupVersionResource, kind: String, isNamespaced: Bool, verbs: [String]) {
         self.resource = resource
         self.kind = GroupVersionKind(resource.group, resource.version, kind)
         self.isNamespaced = isNamespaced
@@ -48,6 +48,6 @@ package struct ServedResources: Sendable {
 extension ServedResource {
     /// Takes the resource's name, kind, scope and verbs from its entry in the schema table.
     package init(_ schema: ResourceSchema) {
-        self.init(schema.resource, kind: schema.kind.kind, isNamespaced: schema.isNamespaced, verbs: Set(schema.verbs))
+        self.init(schema.resource, kind: schema.kind.kind, isNamespaced: schema.isNamespaced, verbs: schema.verbs)
     }
 }
