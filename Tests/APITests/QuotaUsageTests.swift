@@ -9,6 +9,16 @@ struct QuotaUsageTests {
         return QuotaUsage.of(claim, claims, now: 0).mapValues(\.text)
     }
 
+    @Test(arguments: [
+        "pods", "cpu", "requests.example.com/gpu", "hugepages-2Mi", "services.nodeports", "secrets", "count/secrets",
+        "count/deployments.apps", "requests.storage", "gold.storageclass.storage.k8s.io/persistentvolumeclaims",
+        "gpu.deviceclass.resource.k8s.io/devices", "deployments", "unknown"
+    ])
+    func `the users of a limit are the resources that can use it`(_ name: String) {
+        let all = SchemaTable.standard.resources.map(\.resource)
+        #expect(Set(QuotaUsage.users(of: name)) == Set(all.filter { QuotaUsage.canUse(name, $0) }.map(\.groupResource)))
+    }
+
     @Test func `a claim counts the devices that it can take, by class`() {
         #expect(
             usage([

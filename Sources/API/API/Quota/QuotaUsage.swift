@@ -108,6 +108,15 @@ package enum QuotaUsage {
         }
     }
 
+    /// The resources for which `canUse` is true, each as its `groupResource`.
+    package static func users(of name: String) -> [String] {
+        let named: [GroupVersionResource] = [
+            .pods, .services, .persistentVolumeClaims, .resourceClaims, GroupVersionResource("", "", name)
+        ]
+        let counted: [String] = name.hasPrefix("count/") ? [String(name.dropFirst("count/".count))] : []
+        return counted + named.filter { canUse(name, $0) }.map(\.groupResource)
+    }
+
     private static let podResourceNames: Set<String> = [
         "pods", "cpu", "memory", "ephemeral-storage", "requests.cpu", "requests.memory", "requests.ephemeral-storage",
         "limits.cpu", "limits.memory", "limits.ephemeral-storage"

@@ -158,7 +158,7 @@ struct QuotaLoop: ControllerArea {
 
     private func enqueueQuotas(of resource: GroupVersionResource, in namespace: String) {
         guard !namespace.isEmpty, loop.isActive else { return }
-        for quota in quotas.values("ns:\(namespace)") where QuotaPlan.counts(resource, for: quota) {
+        for quota in quotas.values("counts:\(namespace)/\(resource.groupResource)") {
             memories.withLock { _ = $0[quota.key, default: Memory()].changed.insert(resource.groupResource) }
             loop.enqueue(quota.key)
         }

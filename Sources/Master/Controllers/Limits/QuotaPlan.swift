@@ -86,7 +86,7 @@ package enum QuotaPlan {
     }
 
     /// Whether objects of the resource can use something that the quota limits.
-    static func counts(_ resource: GroupVersionResource, for quota: JSON) -> Bool {
+    private static func counts(_ resource: GroupVersionResource, for quota: JSON) -> Bool {
         !limits(of: quota, on: resource).isEmpty
     }
 

@@ -108,7 +108,10 @@ package final class Caches: Sendable {
         workloads = WorkloadCaches(registry)
         storage = StorageCaches(registry)
         devices = DeviceCaches(registry)
-        quotas = .wholeObjects(registry, InformerScope(.resourceQuotas))
+        quotas = .wholeObjects(registry, InformerScope(.resourceQuotas)) { quota in
+            let users: [String] = (quota["spec", "hard"]?.object?.keys ?? []).flatMap(QuotaUsage.users)
+            return Set(users).sorted().map { "counts:\(quota.namespace)/\($0)" }
+        }
         flowSchemas = .wholeObjects(registry, InformerScope(.flowSchemas))
         priorityLevels = .wholeObjects(registry, InformerScope(.priorityLevels))
         policies = .wholeObjects(registry, InformerScope(.validatingAdmissionPolicies))
