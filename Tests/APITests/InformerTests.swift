@@ -234,7 +234,8 @@ extension ScriptedClient.State {
         #expect(values.set("k1", ["red"]) == nil)
         #expect(values.values("red") == [["red"], ["red", "blue"]])
         #expect(values.values(underShortestOf: ["red", "blue"]) == [["red", "blue"]])
-        #expect(values.all { $0.count == 2 } == [["red", "blue"]] && values.all { _ in true } == values.all)
+        let all = values.all
+        #expect(values.all { $0.count == 2 } == [["red", "blue"]] && values.all { _ in true } == all)
         #expect(values.set("k2", ["green"]) == ["red", "blue"])
         #expect(values.values("blue").isEmpty && values.values("green") == [["green"]])
         #expect(values.set("k1", nil) == ["red"])
@@ -248,6 +249,9 @@ extension ScriptedClient.State {
             _ = values.set(key, step % 5 == 0 ? nil : [key, "e\(step % 3)", "e\(step % 4)"])
             let entry = "e\(step % 2)"
             #expect(values.values(entry) == values.all { $0.contains(entry) })
+            guard step > 100 else { continue }
+            let all = values.all
+            #expect(all == values.all { _ in true })
         }
     }
 }

@@ -22,7 +22,7 @@ private struct FailingProvider: CloudProvider {
         throw CloudError("down")
     }
 
-    func ensureRoutes(_ routes: [CloudRoute]) async throws(CloudError) -> Bool { throw CloudError("down") }
+    func ensureRoutes(_ routes: @Sendable () -> [CloudRoute]) async throws(CloudError) { throw CloudError("down") }
 }
 
 @Suite(.timeLimit(.minutes(5)))

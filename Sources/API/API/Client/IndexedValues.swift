@@ -7,13 +7,20 @@ package struct IndexedValues<Value: Sendable>: Sendable {
     /// The keys of the values under each index entry. An entry is any string to look values up by, such as a node's
     /// name. The keys are kept in order, because an entry is read more often than it changes.
     private var index: [String: [String]] = [:]
+    /// All keys in order. They are kept from the first read of `all` on, which most collections never have.
+    private var orderedKeys: [String]?
     private let entries: (@Sendable (Value) -> [String])?
 
     /// `entries` returns the index entries of a value. Without it there is no index.
     package init(entries: (@Sendable (Value) -> [String])? = nil) { self.entries = entries }
 
-    package var keys: [String] { Array(byKey.keys).sorted() }
-    package var all: [Value] { keys.compactMap { byKey[$0] } }
+    package var keys: [String] { orderedKeys ?? Array(byKey.keys).sorted() }
+    package var all: [Value] {
+        mutating get {
+            orderedKeys = keys
+            return values(keys)
+        }
+    }
 
     /// The values that are wanted. Only their keys are sorted, so this is cheaper than filtering `all`.
     package func all(where isWanted: (Value) -> Bool) -> [Value] {
@@ -47,6 +54,10 @@ package struct IndexedValues<Value: Sendable>: Sendable {
     /// Sets the value of a key, or removes the key if `value` is nil. Returns the previous value.
     package mutating func set(_ key: String, _ value: Value?) -> Value? {
         let old = if let value { byKey.updateValue(value, forKey: key) } else { byKey.removeValue(forKey: key) }
+        if (old == nil) != (value == nil), var keys = orderedKeys.take() {
+            Self.set(key, isMember: value != nil, in: &keys)
+            orderedKeys = keys
+        }
         guard let entries else { return old }
         let (oldEntries, newEntries) = (old.map(entries) ?? [], value.map(entries) ?? [])
         if oldEntries == newEntries { return old }

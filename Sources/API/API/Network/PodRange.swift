@@ -36,9 +36,9 @@ package struct PodRange: Sendable, Hashable {
         return "\(IPAddress(family, number: number)?.description ?? "")/\(nodePrefix)"
     }
 
-    /// The indexes of the node subnets that the CIDR `text` overlaps; nil if it lies outside this range.
-    package func indexes(of text: String) -> ClosedRange<UInt32>? {
-        guard let other = CIDR(text), other.overlaps(range) else { return nil }
+    /// The indexes of the node subnets that a CIDR overlaps; nil if it lies outside this range.
+    package func indexes(of other: CIDR) -> ClosedRange<UInt32>? {
+        guard other.overlaps(range) else { return nil }
         let base = range.address.number
         let first = max(other.address.number, base)
         let last = min(Self.lastAddress(of: other), Self.lastAddress(of: range))

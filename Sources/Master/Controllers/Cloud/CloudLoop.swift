@@ -91,7 +91,8 @@ private struct CloudRound {
         var total = ReconcileResult()
         let failed: CloudChanges = exchange(&memory.failed, with: CloudChanges())
         let nodes: [NodeView] = changes.nodes.union(failed.nodes).sorted().compactMap { caches.nodes.get($0) }
-        let allNodes: [NodeView]? = changes.nodes.isEmpty ? nil : caches.nodes.all
+        // Workers that announce the addresses need no list of nodes from the provider.
+        let names: [String]? = changes.nodes.isEmpty || provider.isAnnouncedByWorkers ? nil : caches.nodes.keys
         guard leader.mayAct else { return total }
         for node in nodes {
             let result: ReconcileResult = await syncNode(node)
@@ -99,14 +100,11 @@ private struct CloudRound {
             total.merge(result)
         }
         var keys: Set<String> = changes.services.union(failed.services)
-        if let names = allNodes?.map(\.name), exchange(&memory.nodeNames, with: names) != names {
-            // Workers that announce the addresses need no list of nodes from the provider.
-            if !provider.isAnnouncedByWorkers { keys.formUnion(memory.sharing.keys) }
-        }
+        if let names, exchange(&memory.nodeNames, with: names) != names { keys.formUnion(memory.sharing.keys) }
         let services: [JSON] = read(keys, into: &memory.sharing)
         guard leader.mayAct else { return total }
         for service in services { total.merge(await syncLoadBalancer(service, &memory)) }
-        if let allNodes { total.merge(await syncRoutes(allNodes)) }
+        if !changes.nodes.isEmpty { total.merge(await syncRoutes()) }
         return total
     }
 
@@ -123,15 +121,16 @@ private struct CloudRound {
         return services.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    private func syncRoutes(_ nodes: [NodeView]) async -> ReconcileResult {
-        let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
+    private func syncRoutes() async -> ReconcileResult {
         // A provider that does not answer is asked again with the next look at everything.
         do throws(CloudError) {
-            _ = try await provider.ensureRoutes(routes)
+            try await provider.ensureRoutes { [caches] in
+                caches.nodes.all.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
+            }
             return ReconcileResult()
         } catch {
             // One call covers all routes, so one node gets the event.
-            guard let node = nodes.first else { return ReconcileResult() }
+            guard let node = caches.nodes.all.first else { return ReconcileResult() }
             return await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)")
         }
     }

@@ -96,6 +96,6 @@ package struct StaticPoolProvider: CloudProvider {
     /// Does nothing: an address is free as soon as no Service has it.
     package func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError) {}
 
-    /// Returns false, which means that this provider manages no routes.
-    package func ensureRoutes(_ routes: [CloudRoute]) async throws(CloudError) -> Bool { false }
+    /// Does nothing, because this provider manages no routes.
+    package func ensureRoutes(_ routes: @Sendable () -> [CloudRoute]) async throws(CloudError) {}
 }

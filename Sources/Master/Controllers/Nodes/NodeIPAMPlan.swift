@@ -11,10 +11,13 @@ package enum NodeIPAMPlan {
     package static func changes(_ nodes: [NodeView], _ ranges: [PodRange], pods: [PodView] = []) -> [Change] {
         let addressed = pods.filter { !$0.isOnHostNetwork && !$0.isFinished }
         var pools = ranges.map { Pool(range: $0, pods: addressed) }
-        for text in nodes.flatMap(\.podCIDRs) { for i in pools.indices { pools[i].markUsed(text) } }
-        // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
+        for node in nodes {
+            for case let range? in node.podRanges { for i in pools.indices { pools[i].markUsed(range) } }
+        }
+        func lacks(_ node: NodeView, _ family: IPFamily) -> Bool { !node.podRanges.contains { $0?.family == family } }
+        // A node with a pod CIDR that cannot be parsed is left alone.
         let incomplete = nodes.filter { node in
-            !node.podFamilies.contains(nil) && ranges.contains { !node.podFamilies.contains($0.family) }
+            ranges.contains { lacks(node, $0.family) } && !node.podRanges.contains(nil)
         }
         var changes: [Change] = []
         // Returning nodes come first, because the last free CIDRs may be theirs.
@@ -23,7 +26,7 @@ package enum NodeIPAMPlan {
             (returning.contains(node.name) ? 0 : 1, node.createdAt, node.name)
         }
         for node in incomplete.sorted(by: { rank($0) < rank($1) }) {
-            let missing = pools.indices.filter { !node.podFamilies.contains(pools[$0].range.family) }
+            let missing = pools.indices.filter { lacks(node, pools[$0].range.family) }
             guard missing.allSatisfy({ pools[$0].hasFree }) else {
                 changes.append(
                     .event(
@@ -59,7 +62,7 @@ package enum NodeIPAMPlan {
             self.range = range
             for pod in pods {
                 for address in pod.addresses.compactMap({ IPAddress($0) }) {
-                    guard let index = range.indexes(of: CIDR(address).description)?.lowerBound else { continue }
+                    guard let index = range.indexes(of: CIDR(address))?.lowerBound else { continue }
                     occupiedByNode[pod.nodeName, default: [:]][index, default: 0] += 1
                     occupied.insert(index)
                 }
@@ -68,8 +71,8 @@ package enum NodeIPAMPlan {
 
         var hasFree: Bool { used.count < range.count }
 
-        mutating func markUsed(_ text: String) {
-            if let indexes = range.indexes(of: text) { used.formUnion(indexes) }
+        mutating func markUsed(_ taken: CIDR) {
+            if let indexes = range.indexes(of: taken) { used.formUnion(indexes) }
         }
 
         /// The free CIDR with most of the node's pods.

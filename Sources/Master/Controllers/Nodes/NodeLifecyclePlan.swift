@@ -42,6 +42,16 @@ package struct NodeMemory: Sendable {
         readyNodes.formIntersection(names)
         return (nodes.filter { !previousNames.contains($0.name) }, previousNames.subtracting(names).sorted())
     }
+
+    /// The same if only the nodes in `changed` differ from the previous round. Those that are not in `nodes` are deleted.
+    mutating func updateMembership(_ nodes: [NodeView], changed: Set<String>) -> (added: [NodeView], gone: [String]) {
+        let deleted: [String] = changed.subtracting(nodes.map(\.name)).sorted()
+        readyNodes.subtract(deleted)
+        return (
+            nodes.filter { previousNames?.insert($0.name).inserted == true },
+            deleted.filter { previousNames?.remove($0) != nil }
+        )
+    }
 }
 
 package struct NodeLifecyclePlan: Sendable {
@@ -100,13 +110,7 @@ package struct NodeLifecyclePlan: Sendable {
         round.restartsGrace = memory.evictionLimiter.observe(
             countedForZoneHealth.map { ($0.name, $0.zoneKey, ready($0) == "True" && !confirmed.contains($0.name)) },
             options)
-        let (added, gone) = memory.updateMembership(nodes)
-        round.nodes += gone.map {
-            registrationEvent($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller")
-        }
-        round.nodes += added.map {
-            registrationEvent($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
-        }
+        round.nodes = registrationEvents(memory.updateMembership(nodes))
         for node in nodes {
             // Patch the taints first, because that patch requires the cached resourceVersion, which the status patch
             // would change.
@@ -122,6 +126,27 @@ package struct NodeLifecyclePlan: Sendable {
             if !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
         }
         return round
+    }
+
+    /// Plans a round after one that left all nodes ready, with no node silent since. `nodes` are those of the `changed`
+    /// nodes that exist, and the others need nothing. Returns nil unless all of them are ready: the health of the
+    /// zones then matters.
+    package func round(_ nodes: [NodeView], changed: Set<String>, _ memory: inout NodeMemory) -> Round? {
+        guard memory.hasSeenRound, nodes.allSatisfy({ $0.ready == "True" && !$0.isConfirmedLost }) else { return nil }
+        var round: Round = Round(nodes: registrationEvents(memory.updateMembership(nodes, changed: changed)))
+        for node in nodes {
+            _ = memory.recordReadiness(node.name, isReady: true)
+            let changes: [Change] = updateTaints(node, ready: node.ready, &memory.evictionLimiter)
+            if !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
+        }
+        return round
+    }
+
+    private func registrationEvents(_ membership: (added: [NodeView], gone: [String])) -> [NodeChanges] {
+        membership.gone.map { registrationEvent($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller") }
+            + membership.added.map {
+                registrationEvent($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
+            }
     }
 
     private func registrationEvent(_ name: String, uid: String, _ reason: String, _ message: String) -> NodeChanges {

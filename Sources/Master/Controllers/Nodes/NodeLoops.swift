@@ -14,9 +14,9 @@ struct NodeLoops: ControllerArea {
     private static let rolesPeriodMilliseconds: Int64 = 20_000
     private let caches: Caches
     private let health: Locked<NodeHealth>
-    /// Whether the last round of `lifecycle` found all nodes ready and nothing to do, and no Node has changed since in
-    /// a way that matters to it. Rounds are then skipped while the heartbeats come.
-    private let isSettled = Locked(false)
+    /// The nodes that the next round of `lifecycle` must look at, while all are ready and their heartbeats come. Nil if
+    /// it must look at all.
+    private let unsettled: Locked<Set<String>?> = Locked(nil)
     private let lifecycle: Loop
     private let eviction: Loop
     /// The cluster CIDR of each IP family.
@@ -35,10 +35,10 @@ struct NodeLoops: ControllerArea {
         let health = setup.health
         let missing = Locked(MissingNodes())
         self.health = health
-        lifecycle = Self.lifecycle(setup, health, isSettled)
-        setup.news.withLock { [isSettled, lifecycle] in
+        lifecycle = Self.lifecycle(setup, health, unsettled)
+        setup.news.withLock { [unsettled, lifecycle] in
             $0.wake = {
-                isSettled.withLock { $0 = false }
+                unsettled.withLock { $0 = nil }
                 lifecycle.enqueue(Self.allNodesKey)
             }
         }
@@ -80,7 +80,7 @@ struct NodeLoops: ControllerArea {
     }
 
     private static func lifecycle(
-        _ setup: ControllerSetup, _ health: Locked<NodeHealth>, _ isSettled: Locked<Bool>
+        _ setup: ControllerSetup, _ health: Locked<NodeHealth>, _ unsettled: Locked<Set<String>?>
     ) -> Loop {
         let caches = setup.caches
         let options = setup.options
@@ -105,11 +105,23 @@ struct NodeLoops: ControllerArea {
                 return health.longestSilence(now: steady)
             }
             judge.tellLate(caches.nodes, longestSilence: longestSilence, now: steady)
-            // Set before the cache is read, so that any later change clears it.
-            let wasSettled = isSettled.withLock { exchange(&$0, with: true) }
-            if wasSettled, longestSilence <= settings.gracePeriodMilliseconds, memory.withLock({ $0.hasSeenRound }) {
-                judge.logSkippedRound(caches.nodes, now: steady)
-                return ReconcileResult(requeueAfter: settings.monitorPeriodMilliseconds)
+            func perform(_ round: NodeLifecyclePlan.Round) async -> ReconcileResult {
+                // The next round sees whether these changes were made.
+                unsettled.withLock { $0?.formUnion(round.nodes.map(\.node)) }
+                var total = await leader.perform(apart: round.nodes.map(\.changes))
+                total.failures.removeAll { $0.error.isConflict }
+                total.requeueAfter = min(total.requeueAfter ?? Int64.max, settings.monitorPeriodMilliseconds)
+                return total
+            }
+            // Emptied before the cache is read, so that no later change is missed.
+            let changed: Set<String>? = unsettled.withLock { exchange(&$0, with: []) }
+            if let changed, longestSilence <= settings.gracePeriodMilliseconds {
+                let nodes: [NodeView] = changed.sorted().compactMap { caches.nodes.get($0) }
+                let plan: NodeLifecyclePlan = NodeLifecyclePlan(settings, now: now)
+                if let round = memory.withLock({ plan.round(nodes, changed: changed, &$0) }) {
+                    judge.logSkippedRound(caches.nodes, now: steady)
+                    return await perform(round)
+                }
             }
             let nodes = caches.nodes.all
             let liveness: [String: Liveness] = judge.liveness(of: nodes, now: steady)
@@ -129,15 +141,12 @@ struct NodeLoops: ControllerArea {
                     nodes, &memory, liveness: { liveness[$0] ?? .heard },
                     pods: { caches.pods.values("node:\($0)") })
             }
-            if !round.nodes.isEmpty || !confirmed.isEmpty || nodes.contains(where: { $0.ready != "True" }) {
-                isSettled.withLock { $0 = false }
+            if !confirmed.isEmpty || nodes.contains(where: { $0.ready != "True" || liveness[$0.name] == .lost }) {
+                unsettled.withLock { $0 = nil }
             }
             // A node is ready again after none was, so all nodes get a new grace period, as under a new leader.
             if round.restartsGrace { health.withLock { $0.restartGrace(now: steady) } }
-            var total = await leader.perform(apart: round.nodes.map(\.changes))
-            total.failures.removeAll { $0.error.isConflict }
-            total.requeueAfter = min(total.requeueAfter ?? Int64.max, settings.monitorPeriodMilliseconds)
-            return total
+            return await perform(round)
         }
     }
 
@@ -193,11 +202,13 @@ struct NodeLoops: ControllerArea {
     }
 
     func registerHandlers() {
-        caches.nodes.onChange { [health, isSettled, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
+        caches.nodes.onChange { [health, unsettled, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
             let hasNewState =
                 old?.unschedulable != new?.unschedulable || Self.conditionStatuses(old) != Self.conditionStatuses(new)
             if hasNewState || old?.uid != new?.uid || old?.taints != new?.taints || old?.labels != new?.labels {
-                isSettled.withLock { $0 = false }
+                // Only the leader takes the names, and its first round looks at all nodes.
+                let isActive: Bool = lifecycle.isActive
+                unsettled.withLock { if isActive { $0?.insert(key) } else { $0 = nil } }
             }
             guard let new else { return health.withLock { $0.forget(key) } }
             health.withLock {

@@ -74,6 +74,6 @@ package protocol CloudProvider: Sendable {
     ) async throws(CloudError)
         -> [String]?
     func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError)
-    /// Returns false if the provider does not manage routes.
-    func ensureRoutes(_ routes: [CloudRoute]) async throws(CloudError) -> Bool
+    /// Sets the routes of all nodes. `routes` reads them, so a provider without routes need not call it.
+    func ensureRoutes(_ routes: @Sendable () -> [CloudRoute]) async throws(CloudError)
 }

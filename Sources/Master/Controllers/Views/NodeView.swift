@@ -61,8 +61,8 @@ package final class NodeView: Sendable {
     /// Whether planned work has cordoned it.
     let hasTurnCordon: Bool
     package let podCIDRs: [String]
-    /// The IP family of each of `podCIDRs`; nil for one that cannot be parsed.
-    let podFamilies: [IPFamily?]
+    /// Each of `podCIDRs`; nil for one that cannot be parsed.
+    let podRanges: [CIDR?]
     /// The machine's ID at the cloud provider; "" if it has none.
     package let providerID: String
     /// The conditions by type.
@@ -106,7 +106,7 @@ package final class NodeView: Sendable {
         hasTurnCordon = json["metadata", "annotations", Self.turnCordonAnnotation] != nil
         let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
-        podFamilies = podCIDRs.map { CIDR($0)?.family }
+        podRanges = podCIDRs.map { CIDR($0) }
         providerID = json["spec", "providerID"]?.string ?? ""
         var conditions: [String: NodeCondition] = [:]
         for condition in json["status", "conditions"]?.elements ?? [] {

@@ -20,6 +20,8 @@ final class HistoryObserver: Sendable {
     struct News: Sendable {
         /// Each state that a node took, oldest first. A deleted node has none.
         var nodeChanges: [(name: String, node: NodeSighting?, time: Int64)] = []
+        /// Whether the oldest of `nodeChanges` were dropped.
+        var lacksNodeChanges: Bool = false
         var hasEvictions: Bool = false
     }
 
@@ -50,6 +52,7 @@ final class HistoryObserver: Sendable {
             news.withLock { news in
                 if news.nodeChanges.count >= 2 * Self.nodeChangesMax {
                     news.nodeChanges.removeFirst(Self.nodeChangesMax)
+                    news.lacksNodeChanges = true
                 }
                 news.nodeChanges.append((name, node.map(HistoryRecorder.sighting), HistoryStore.now))
             }

@@ -160,8 +160,7 @@ struct HistoryRecorder {
         for (name, node, time) in news.nodeChanges where hasReadCaches {
             if let node { history.observe(node, now: time) } else { history.forget(node: name) }
         }
-        // The queue of changes is bounded, so the cache has the last word.
-        if !news.nodeChanges.isEmpty || !hasReadCaches {
+        if news.lacksNodeChanges || !hasReadCaches {
             history.observe(nodes: caches.nodes.all.map(Self.sighting), now: now)
         }
         history.observe(repairs: repairs.waiting.withLock { exchange(&$0, with: []) }, now: now)
