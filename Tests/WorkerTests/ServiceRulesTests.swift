@@ -71,6 +71,21 @@ struct ServiceRulesTests {
         ServiceTarget(address: try #require(IPAddress(address)), port: port)
     }
 
+    @Test func `a confirmed loss changes no rule, so the clients of a returning machine keep their pods`() throws {
+        let service = Sample.service("web", ip: "10.96.0.7", ["sessionAffinity": "ClientIP"])
+        func rules(_ conditions: JSON, manager: String = "endpointslice-controller.k8s.io") throws -> ServiceRules {
+            var slice = Sample.slice(
+                "web", [Sample.endpoint("10.244.1.2"), Sample.endpoint("10.244.2.2", node: "w2", conditions)])
+            slice["metadata", "labels", "endpointslice.kubernetes.io/managed-by"] = .string(manager)
+            return try Sample.rules(service, [slice])
+        }
+        let withdrawn: JSON = ["ready": false, "serving": true, "terminating": false]
+        let (ready, unready) = (try rules(["ready": true]), try rules(["ready": false]))
+        #expect(ready != unready)
+        #expect(try rules(withdrawn) == ready)
+        #expect(try rules(withdrawn, manager: "example.com") == unready)
+    }
+
     @Test func `a service without endpoints refuses, with endpoints it spreads connections over them`() throws {
         let service = Sample.service("web", ip: "10.96.0.50")
         let empty = try Sample.rules(service, [])

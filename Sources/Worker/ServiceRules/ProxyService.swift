@@ -167,13 +167,24 @@ package struct ProxySlice: Hashable, Sendable {
         name = slice.name
         self.family = family
         endpoints = [:]
+        let followsPods: Bool =
+            slice.labels["endpointslice.kubernetes.io/managed-by"] == "endpointslice-controller.k8s.io"
         for port in slice["ports"]?.elements ?? [] {
             guard let number = port["port"]?.int, (1...65535).contains(number),
                 let transport = TransportProtocol(kubernetes: port["protocol"]?.string ?? "TCP")
             else { continue }
             endpoints[PortKey(name: port["name"]?.string ?? "", transport: transport)] =
-                (slice["endpoints"]?.elements ?? []).compactMap { Self.endpoint($0, UInt16(number), node, family) }
+                (slice["endpoints"]?.elements ?? []).compactMap { Self.endpoint($0, UInt16(number), node, family) }.map
+            { followsPods ? Self.ignoringConfirmedLoss($0) : $0 }
         }
+    }
+
+    /// The masters mark an endpoint on a lost machine as unready, although it serves and is not terminating. This proxy
+    /// avoids such a machine by its own pings, which keeps its clients' affinity.
+    private static func ignoringConfirmedLoss(_ endpoint: ProxyEndpoint) -> ProxyEndpoint {
+        var endpoint: ProxyEndpoint = endpoint
+        endpoint.isReady = endpoint.isReady || (endpoint.isServing && !endpoint.isTerminating)
+        return endpoint
     }
 
     private static func endpoint(

@@ -13,10 +13,11 @@ package enum EndpointSlicePlan {
     static let triggerTimeAnnotation = "endpoints.kubernetes.io/last-change-trigger-time"
 
     /// `slices` are the EndpointSlices that are labelled with the Service's name. `zones` maps node names to zones.
-    /// `zoneHints` is given for a Service that asks for them, and replaces its `trafficDistribution`.
+    /// `zoneHints` is given for a Service that asks for them, and replaces its `trafficDistribution`. `lostNodes` are
+    /// those whose loss other workers have confirmed.
     package static func changes(
         _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], zoneHints: ZoneHints? = nil,
-        now: Int64
+        lostNodes: Set<String> = [], now: Int64
     )
         -> [Change]
     {
@@ -37,7 +38,7 @@ package enum EndpointSlicePlan {
         for family in ServiceEndpoints.families(of: service) {
             guard let wanted = ServiceEndpoints(service, pods: pods, family: family) else { continue }
             let familySlices = ownSlices.filter { $0["addressType"]?.string == family.rawValue }
-            changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, zoneHints, now)
+            changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, zoneHints, lostNodes, now)
         }
         // The slices of an earlier Service of this name are replaced. Those that a deletion has orphaned stay.
         changes += (service.isBeingDeleted ? ownSlices : managedSlices).filter { !handledUIDs.contains($0.uid) }.map {
@@ -54,7 +55,7 @@ package enum EndpointSlicePlan {
     /// caller deletes all others.
     private static func changes(
         _ wanted: ServiceEndpoints, _ family: IPFamily, _ managedSlices: [JSON], _ handledUIDs: inout Set<String>,
-        _ zones: [String: String], _ zoneHints: ZoneHints?, _ now: Int64
+        _ zones: [String: String], _ zoneHints: ZoneHints?, _ lostNodes: Set<String>, _ now: Int64
     ) -> [Change] {
         let hints = zoneHints?.hints(for: wanted.backends.map(\.pod).filter { isReady($0, wanted) }, zones: zones)
         var groups = Dictionary(grouping: wanted.backends, by: \.ports)
@@ -68,12 +69,25 @@ package enum EndpointSlicePlan {
             let portsJSON = JSON.array(ports.map(\.json))
             let slicesWithPorts = managedSlices.filter { samePorts($0["ports"], portsJSON) }
             handledUIDs.formUnion(slicesWithPorts.map(\.uid))
+            let withdrawn: Set<String> = canSpare(lostNodes, wanted, backends) ? lostNodes : []
             changes += distribute(slicesWithPorts, backends) { existing, members in
-                let list: [JSON] = members.map { endpoint($0, wanted, zones, hints) }
+                let list: [JSON] = members.map { backend in
+                    var endpoint: JSON = endpoint(backend, wanted, zones, hints)
+                    if withdrawn.contains(backend.pod.nodeName) { endpoint["conditions", "ready"] = false }
+                    return endpoint
+                }
                 return slice(wanted.service, existing, family.rawValue, portsJSON, list, wanted.isHeadless, now)
             }
         }
         return changes
+    }
+
+    /// Whether new connections can go to other nodes than these. The members of a headless Service, and of one that
+    /// publishes unready addresses, find each other by their endpoints, so they keep them for the nodes' grace period.
+    private static func canSpare(_ nodes: Set<String>, _ wanted: ServiceEndpoints, _ backends: [ServiceBackend]) -> Bool
+    {
+        !nodes.isEmpty && !wanted.isHeadless && !wanted.publishesNotReady
+            && backends.contains { isReady($0.pod, wanted) && !nodes.contains($0.pod.nodeName) }
     }
 
     private static func samePorts(_ old: JSON?, _ new: JSON) -> Bool {

@@ -42,14 +42,15 @@ struct ServiceLoops: ControllerArea {
         return Loop("endpoint-slice-controller", setup, seed: { caches.services.keys }) { key, leader in
             let service = caches.services.get(key)
             let pods = service.map { Self.pods(of: $0, caches) } ?? []
-            let zones: [String: String] = Set(pods.map(\.nodeName)).reduce(into: [:]) { zones, node in
-                zones[node] = caches.nodes.get(node)?.zone
-            }
+            let nodes: [NodeView] = Set(pods.map(\.nodeName)).compactMap { caches.nodes.get($0) }
+            let zones: [String: String] = nodes.reduce(into: [:]) { zones, node in zones[node.name] = node.zone }
+            let lost: Set<String> = Set(nodes.filter(\.isConfirmedLost).map(\.name))
             let slices = caches.endpointSlices.values("service:\(key)")
             let hints: ZoneHints? = service.map(ZoneHints.areWanted) == true ? ZoneHints(caches.nodes.all) : nil
             return await leader.perform(
                 EndpointSlicePlan.changes(
-                    service, pods: pods, slices: slices, zones: zones, zoneHints: hints, now: leader.now()))
+                    service, pods: pods, slices: slices, zones: zones, zoneHints: hints, lostNodes: lost,
+                    now: leader.now()))
         }
     }
 
@@ -92,7 +93,11 @@ struct ServiceLoops: ControllerArea {
                 }
             }
         }
-        caches.nodes.onChange { [caches, endpointSlices] _, old, new in
+        caches.nodes.onChange { [caches, endpointSlices] name, old, new in
+            if endpointSlices.isActive, (old?.isConfirmedLost == true) != (new?.isConfirmedLost == true) {
+                let keys: [String] = caches.pods.values("node:\(name)").flatMap { Self.services(of: $0, caches) }
+                for key in keys { endpointSlices.enqueue(key) }
+            }
             if endpointSlices.isActive, old.map(ZoneHints.counts) != new.map(ZoneHints.counts) || old?.cpus != new?.cpus
             {
                 for service in caches.services.all(where: ZoneHints.areWanted) { endpointSlices.enqueue(service.key) }
@@ -102,14 +107,18 @@ struct ServiceLoops: ControllerArea {
         }
         caches.pods.onChange { [caches, endpoints, endpointSlices] _, old, new in
             guard endpoints.isActive || endpointSlices.isActive, !Self.isIrrelevantUpdate(old, new) else { return }
-            for pod in [old, new].compactMap({ $0 }) where !pod.addresses.isEmpty {
-                // `maybeSelecting` is an index lookup by one label, so the full selector must still be checked.
-                for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)
-                where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) {
-                    enqueueEndpointsAndSlices(service.key)
-                }
+            for pod in [old, new].compactMap({ $0 }) {
+                Self.services(of: pod, caches).forEach(enqueueEndpointsAndSlices)
             }
         }
+    }
+
+    /// The keys of the Services of which the pod is an endpoint.
+    private static func services(of pod: PodView, _ caches: Caches) -> [String] {
+        guard !pod.addresses.isEmpty else { return [] }
+        // `maybeSelecting` is an index lookup by one label, so the full selector must still be checked.
+        return caches.services.maybeSelecting(pod.labels, in: pod.namespace)
+            .filter { LabelIndex.labelMapSelector($0["spec", "selector"]).matches(pod.labels) }.map(\.key)
     }
 
     /// Whether a pod update changes none of the fields that affect endpoints.
