@@ -129,8 +129,8 @@ package struct NodeLifecyclePlan: Sendable {
     }
 
     /// Plans a round after one that left all nodes ready, with no node silent since. `nodes` are those of the `changed`
-    /// nodes that exist, and the others need nothing. Returns nil unless all of them are ready: the health of the
-    /// zones then matters.
+    /// nodes that exist, and the others need nothing. Returns nil if one of them is not ready, because the health
+    /// of the zones then matters.
     package func round(_ nodes: [NodeView], changed: Set<String>, _ memory: inout NodeMemory) -> Round? {
         guard memory.hasSeenRound, nodes.allSatisfy({ $0.ready == "True" && !$0.isConfirmedLost }) else { return nil }
         var round: Round = Round(nodes: registrationEvents(memory.updateMembership(nodes, changed: changed)))
