@@ -91,7 +91,13 @@ struct SafeDefaultTests {
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")
         let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
         let store = "\(cluster.folder)/1/data/store"
-        for loss in ["rm -r raft.* state.sqlite*", "find . -type f -exec truncate -s 0 {} +", "rm -rf ./*"] {
+        let record = "\(cluster.folder)/1/data/pki/cluster"
+        try await eventually("it has recorded its members", logs: cluster.folder) { Files.exists(record) }
+        for loss in [
+            "rm -r raft.* state.sqlite*", "find . -type f -exec truncate -s 0 {} +",
+            // A master that is killed in its first seconds has no such record.
+            "mv \(record) \(record).away", "mv \(record).away \(record) && rm -rf ./*"
+        ] {
             cluster.stop(1, "KILL")
             #expect(Shell.run("cd \(store) && \(loss) && rm \(cluster.folder)/m1.log") == "")
             cluster.start(1)

@@ -44,8 +44,9 @@ package struct ClusterJoiner: Sendable {
         let record: ClusterRecord? = try ClusterRecord(configuration.identityDirectory)
         guard record != nil || configuration.joins else { return }
         let store: String = configuration.storeDirectory
+        // A master that has joined others has a record. The first master writes its own only after its first election.
         let advice: String =
-            record?.members.count == 1
+            (record?.members.count ?? 1) == 1
             ? "It was the only member: \(restoreAdvice). \(startOverAdvice(configuration))"
             : "Empty that directory, and this master joins the others again. Without others, \(restoreAdvice)"
         throw MasterError("the files in \(store) have lost their data, so this master does not start. \(advice)")
