@@ -13,6 +13,8 @@ extension ClusterTests {
         containerLogMaxSize: 20Mi
         systemReserved: {cpu: 100m, memory: 64Mi}
         podsPerCore: 5
+        imageMaximumGCAge: 168h
+        crashLoopBackOff: {maxContainerRestartPeriod: 1m}
         """
 
     @Test func `a worker takes a kubelet's file, and what others write into its Node stays`() async throws {
@@ -62,6 +64,8 @@ extension ClusterTests {
         let shown = try cluster.kubectl("get", "--raw", "/api/v1/nodes/s1/proxy/configz")
         let settings = try JSON.parse(shown)["kubeletconfig"]
         #expect(settings?["containerLogMaxSize"] == "20Mi")
+        #expect(settings?["imageMaximumGCAge"] == "604800s")
+        #expect(settings?["crashLoopBackOff", "maxContainerRestartPeriod"] == "60s")
         #expect(settings?["systemReserved"] == ["cpu": "100m", "memory": "64Mi"])
         #expect(try cluster.tern("host", "m3", "--", "curl", "-s", "http://127.0.0.1:10248/healthz") == "ok")
         #expect(try Files.text("\(cluster.folder)/.tern/log/s1.log").contains("without effect here: podsPerCore\n"))

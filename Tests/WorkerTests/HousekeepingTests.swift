@@ -105,13 +105,15 @@ struct LogRotationTests {
 
 /// Lets the housekeeping of a node without other loops do one piece of work.
 private func keepHouse(
-    in directory: String, _ runtime: StillRuntime, pods: [JSON] = [], _ work: (Housekeeping) async -> Void
+    in directory: String, _ runtime: StillRuntime, pods: [JSON] = [], imageAgeMax: Nanoseconds? = nil,
+    _ work: (Housekeeping) async -> Void
 ) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     var configuration = KubeletConfiguration(nodeName: "n", nodeIPs: ["127.0.0.1"])
     configuration.rootDirectory = directory
     configuration.sandboxImage = "tern.local/pause:1"
+    configuration.limits.imageAgeMax = imageAgeMax
     let prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)
     let executor = PodExecutor(
         configuration: configuration, machine: MachineFacts(), runtime: runtime, client: MemoryClient(),
@@ -184,6 +186,23 @@ struct ImageCollectionTests {
             runtime.state.withLock { $0.containers = [] }
             try await collect(in: directory, runtime, pulled: []) { _ in Disk(totalBytes: 100, freeBytes: 5) }
             #expect(runtime.state.withLock { $0.removedImages } == ["older", "old", "used"])
+        }
+    }
+
+    @Test func `an image goes at its maximum age, once the worker has run for so long`() async throws {
+        try await inScratch { directory in
+            let runtime = runtime()
+            for id in everything {
+                try PulledImages(rootDirectory: directory).add(id)
+                let usedAt = id == "old" ? "-50 minutes" : "-70 minutes"
+                try Subprocess.run(["touch", "-d", usedAt, "\(directory)/pulled-images/\(id)"])
+            }
+            for (uptime, removed) in [(.seconds(3000), []), (.seconds(4000), ["older"])] as [(Nanoseconds, [String])] {
+                try await keepHouse(in: directory, runtime, imageAgeMax: .seconds(3600)) {
+                    await $0.collectImages(uptime: uptime) { _ in Disk(totalBytes: 100, freeBytes: 90) }
+                }
+                #expect(runtime.state.withLock { $0.removedImages } == removed)
+            }
         }
     }
 

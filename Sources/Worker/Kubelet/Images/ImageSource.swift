@@ -355,10 +355,12 @@ extension ImageSource {
         }
     }
 
+    /// In seconds since 1970; infinite if it is unknown.
+    func lastUse(_ id: String) -> Double { pulled.withLock { $0.lastUse(id) } ?? .infinity }
+
     /// Sorts images by their last use, the oldest first. Those whose last use is unknown come last.
     func sortedByLastUse(_ images: [Image]) -> [Image] {
-        let dated = pulled.withLock { records in images.map { (image: $0, use: records.lastUse($0.id) ?? .infinity) } }
-        return dated.sorted { $0.use < $1.use }.map(\.image)
+        images.map { (image: $0, use: lastUse($0.id)) }.sorted { $0.use < $1.use }.map(\.image)
     }
 
     /// Scans for removable images. `body` gets a function that removes one, unless a container has started to need it.

@@ -188,7 +188,8 @@ package final class KubeletLoop: Sendable {
         var state = State(
             pods: NodePods(
                 hostIPs: executor.configuration.nodeIPs, room: executor.room, allocations: restoreSavedState(),
-                awaiting: executor.configuration.manifestSources))
+                awaiting: executor.configuration.manifestSources,
+                restartDelayMax: executor.configuration.limits.restartDelayMax))
         executor.objects.onChange { [sender] in sender.yield(.objectChanged($0)) }
         let ticker = Task { [sender, relistEvery] in
             await Periodic(every: .nanoseconds(relistEvery)).run { sender.yield(.pollRequested) }

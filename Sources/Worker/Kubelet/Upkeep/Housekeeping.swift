@@ -38,7 +38,8 @@ package final class Housekeeping: Sendable {
             await rotateLogs()
             await updateCPUShares()
             if round % Self.leftoverCleanupRounds == 1 { await removeLeftovers() }
-            if round % Self.imageGCRounds == 0 { await collectImages() }
+            guard round % Self.imageGCRounds == 0 else { return }
+            await collectImages(uptime: Nanoseconds(round) * executor.configuration.housekeepingEvery)
         }
     }
 
@@ -61,7 +62,8 @@ package final class Housekeeping: Sendable {
 
     /// If the image disk's usage has reached the high threshold, removes unused images until it is down to the low one.
     /// It also records which images are in use, because a container may run for long after its start.
-    package func collectImages(disk: @Sendable (String) -> Disk? = Disk.read) async {
+    /// `uptime` is for how long this worker has recorded that. Only then can it tell that an image is too old.
+    package func collectImages(uptime: Nanoseconds = 0, disk: @Sendable (String) -> Disk? = Disk.read) async {
         let configuration = executor.configuration
         let limits = configuration.limits
         do throws(RuntimeError) {
@@ -69,10 +71,11 @@ package final class Housekeeping: Sendable {
             for image in try await executor.runtime.images() where isUsed(image, used) {
                 executor.images.recordUse(image.id)
             }
+            if let ageMax = limits.imageAgeMax, uptime > ageMax { try await removeImages(unusedFor: ageMax) }
             let mountpoint =
                 try await executor.runtime.imageFilesystems().first?.mountpoint ?? configuration.rootDirectory
             guard let usage = disk(mountpoint), usage.usedPercent >= limits.imageGCHighPercent else { return }
-            _ = try await removeImages { (disk(mountpoint)?.usedPercent ?? 0) > limits.imageGCLowPercent }
+            _ = try await removeImages { _ in (disk(mountpoint)?.usedPercent ?? 0) > limits.imageGCLowPercent }
         } catch {
             logger.warning("image garbage collection failed", metadata: ["error": "\(error)"])
         }
@@ -80,21 +83,30 @@ package final class Housekeeping: Sendable {
 
     /// Removes all unused images, regardless of free space. Returns whether it removed any.
     func removeUnusedImages() async -> Bool {
-        do throws(RuntimeError) { return try await removeImages { true } } catch {
+        do throws(RuntimeError) { return try await removeImages { _ in true } } catch {
             logger.warning("image garbage collection failed", metadata: ["error": "\(error)"])
             return false
         }
     }
 
-    /// Removes unused images for as long as more space is needed, first those that were used longest ago. Returns
-    /// whether it removed any.
-    private func removeImages(while needsSpace: () -> Bool) async throws(RuntimeError) -> Bool {
+    /// Keeps the node's spare images, which it would pull again at once.
+    private func removeImages(unusedFor age: Nanoseconds) async throws(RuntimeError) {
+        for name in executor.spareImages.sizes.keys {
+            if let image = try await executor.runtime.image(name) { executor.images.recordUse(image.id) }
+        }
+        let oldest: Double = Double(Clock.now() - age) / Double(Nanoseconds.second)
+        _ = try await removeImages { executor.images.lastUse($0.id) < oldest }
+    }
+
+    /// Removes unused images, first those that were used longest ago, until one may stay. Returns whether it removed
+    /// any.
+    private func removeImages(while mustGo: (Image) -> Bool) async throws(RuntimeError) -> Bool {
         var hasRemovedAny = false
         try await executor.images.collect { remove throws(RuntimeError) in
             let used = try await usedImages()
             let unused = try await executor.runtime.images().filter { isRemovable($0, used) }
             for image in executor.images.sortedByLastUse(unused) {
-                guard needsSpace() else { return }
+                guard mustGo(image) else { return }
                 if try await remove(image) { hasRemovedAny = true }
             }
         }

@@ -147,6 +147,8 @@ extension KubeletConfiguration {
             "containerLogMaxFiles": .int(Int64(limits.containerLogFilesMax)),
             "imageGCHighThresholdPercent": .int(Int64(limits.imageGCHighPercent)),
             "imageGCLowThresholdPercent": .int(Int64(limits.imageGCLowPercent)),
+            "imageMaximumGCAge": time(limits.imageAgeMax ?? 0),
+            "crashLoopBackOff": ["maxContainerRestartPeriod": time(limits.restartDelayMax)],
             "systemReserved": limits.systemReserved.json, "kubeReserved": limits.kubeReserved.json,
             "providerID": .string(cloud.providerID),
             "cpuManagerPolicy": reservedProcessors == nil ? "none" : "static",

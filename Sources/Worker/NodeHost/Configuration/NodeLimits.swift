@@ -15,6 +15,10 @@ package struct NodeLimits: Sendable, Equatable {
     /// Image garbage collection starts when disk usage reaches the high threshold, and stops at the low one.
     package var imageGCHighPercent = 85
     package var imageGCLowPercent = 80
+    /// An image that has been unused for so long is removed, however much room the disk has. Nil keeps it.
+    package var imageAgeMax: Nanoseconds?
+    /// The longest wait before a container that keeps crashing starts again.
+    package var restartDelayMax: Nanoseconds = BackOff.maxDelay
 
     package init() {}
 }

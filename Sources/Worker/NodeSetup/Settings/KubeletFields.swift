@@ -79,7 +79,9 @@ enum KubeletFields {
                 "reservedSystemCPUs": "reserved-cpus", "providerID": "provider-id",
                 "shutdownGracePeriod": "shutdown-grace-period",
                 "shutdownGracePeriodCriticalPods": "shutdown-grace-period-critical-pods",
-                "containerRuntimeEndpoint": "container-runtime-endpoint", "cgroupDriver": "cgroup-driver"
+                "containerRuntimeEndpoint": "container-runtime-endpoint", "cgroupDriver": "cgroup-driver",
+                "imageMaximumGCAge": "image-maximum-gc-age",
+                "crashLoopBackOff.maxContainerRestartPeriod": "max-container-restart-period"
             ]
         ),
         (
@@ -145,9 +147,9 @@ enum KubeletFields {
             syncFrequency fileCheckFrequency httpCheckFrequency tlsCertFile tlsPrivateKeyFile \
             authentication.x509.clientCAFile authentication.webhook.cacheTTL \
             authorization.webhook.cacheAuthorizedTTL authorization.webhook.cacheUnauthorizedTTL \
-            imageMinimumGCAge imageMaximumGCAge volumeStatsAggPeriod kubeletCgroups systemCgroups \
+            imageMinimumGCAge volumeStatsAggPeriod kubeletCgroups systemCgroups \
             cpuManagerReconcilePeriod runtimeRequestTimeout hairpinMode podCIDR contentType systemReservedCgroup \
-            kubeReservedCgroup showHiddenMetricsForVersion volumePluginDir crashLoopBackOff.maxContainerRestartPeriod \
+            kubeReservedCgroup showHiddenMetricsForVersion volumePluginDir \
             tracing.endpoint imageServiceEndpoint logging.flushFrequency
             """
         ),

@@ -3,6 +3,7 @@
 import API
 import NodeHost
 import Pods
+import System
 
 extension WorkerConfiguration {
     /// Sets the node's labels from `key=value,...`. Throws for labels that a node may not set on itself.
@@ -76,5 +77,21 @@ extension WorkerConfiguration {
                     + "\(highPercent) and \(lowPercent)")
         }
         (limits.imageGCHighPercent, limits.imageGCLowPercent) = (highPercent, lowPercent)
+    }
+
+    /// Sets the time after which an unused image is removed. `text` is a duration such as `168h`; 0 keeps images.
+    package mutating func setImageAgeMax(_ text: String) throws(WorkerError) {
+        guard let age = GoDuration.nanoseconds(text), age == 0 || age > .seconds(120) else {
+            throw WorkerError("--image-maximum-gc-age is 0s or a time above 2m, such as 168h; not \(text)")
+        }
+        limits.imageAgeMax = age == 0 ? nil : age
+    }
+
+    /// Sets the longest wait in `CrashLoopBackOff`. `text` is a duration such as `30s`.
+    package mutating func setRestartDelayMax(_ text: String) throws(WorkerError) {
+        guard let delay = GoDuration.nanoseconds(text), (.second...BackOff.maxDelay).contains(delay) else {
+            throw WorkerError("--max-container-restart-period is a time from 1s to 5m, not \(text)")
+        }
+        limits.restartDelayMax = delay
     }
 }

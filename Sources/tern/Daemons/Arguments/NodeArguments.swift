@@ -25,6 +25,10 @@ struct NodeArguments: ParsableArguments {
     var imageGcHighThreshold = 85
     @Option(help: "Image disk usage in percent at which the removal of images stops.")
     var imageGcLowThreshold = 80
+    @Option(help: "Remove an image that has been unused for this long, such as 168h; 0s: never.")
+    var imageMaximumGcAge: String = "0s"
+    @Option(help: "The longest wait of a container in CrashLoopBackOff, from 1s to 5m.")
+    var maxContainerRestartPeriod: String = "5m"
     @Option(help: "The size at which a container's log is rotated.")
     var containerLogMaxSize = "10Mi"
     @Option(help: "Maximum number of log files per container.")
@@ -55,6 +59,8 @@ struct NodeArguments: ParsableArguments {
         do throws(WorkerError) {
             try configuration.setLogs(bytesMax: containerLogMaxSize, filesMax: containerLogMaxFiles)
             try configuration.setImageLimits(highPercent: imageGcHighThreshold, lowPercent: imageGcLowThreshold)
+            try configuration.setImageAgeMax(imageMaximumGcAge)
+            try configuration.setRestartDelayMax(maxContainerRestartPeriod)
         } catch { throw ValidationError("\(error)") }
     }
 }
