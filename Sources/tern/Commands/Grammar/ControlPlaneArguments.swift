@@ -11,7 +11,11 @@ struct ControlPlaneArguments: ParsableArguments {
             """
     )
     var controlPlaneEndpoint: String?
-    @Option(help: "A free address of the masters' network, which one of them holds at a time; \"\" removes it.")
+    @Option(
+        help: """
+            A virtual IP for the API: a free address in the masters' network. One master holds it at a time; \"\" \
+            removes it.
+            """)
     var apiAddress: String?
 
     @Option(help: "An additional name or address in the masters' certificates. May be repeated.")

@@ -20,7 +20,7 @@ struct AdoptCommand: AsyncParsableCommand {
             .defaultDirectory
         @Option(help: "How long each step waits for other machines and programs.") var timeout: TimeLength = TimeLength(
             seconds: 600)
-        @Option(help: "How long a master runs on the copy of the cluster.") var rehearsal: TimeLength = TimeLength(
+        @Option(help: "How long to test a master on a copy of the cluster.") var rehearsal: TimeLength = TimeLength(
             seconds: 10)
         @OptionGroup var machine: MachineOptions
 
@@ -41,8 +41,8 @@ struct AdoptCommand: AsyncParsableCommand {
     struct Check: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "check",
-            abstract: "Show Tern's settings, rehearse on a copy, and say what forbids the adoption.",
-            discussion: "On an adopted machine, it says what forbids the way back.")
+            abstract: "Show Tern's settings, test Tern on a copy of the cluster, and list what blocks the adoption.",
+            discussion: "On an adopted machine, it lists what blocks 'tern adopt revert'.")
         @OptionGroup var options: Options
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
 
@@ -63,7 +63,8 @@ struct AdoptCommand: AsyncParsableCommand {
 
     struct Revert: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "revert", abstract: "Give the current objects back to kubeadm's etcd and components.")
+            commandName: "revert",
+            abstract: "Switch back to kubeadm's etcd and components, keeping the current objects.")
         @OptionGroup var options: Options
         @Option(
             help:

@@ -61,7 +61,8 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Extend: ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "extend", abstract: "Give CAs that have expired ten more years. Needs no running master.")
+            commandName: "extend",
+            abstract: "Renew expired CA certificates for ten years. No master needs to be running.")
         @OptionGroup(title: ClusterOptions.title) var cluster: IdentityOptions
 
         func run() throws { try ClusterKeys(try cluster.target(changes: true)).extend() }

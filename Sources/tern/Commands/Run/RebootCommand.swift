@@ -11,12 +11,12 @@ struct RebootCommand: DestroyingCommand {
     )
 
     @Argument(help: "The names of masters and nodes.") var machines: [String] = []
-    @Flag(help: "Every machine, and this one last.") var all: Bool = false
+    @Flag(help: "Reboot every machine, this one last.") var all: Bool = false
     @Flag(help: "Only machines with a new kernel, a new C library or the file /run/reboot-required.") var ifRequired:
         Bool = false
     @Option(help: "How long pods may take to leave and to stop, and a machine and its workloads to come back.")
     var timeout: TimeLength = TimeLength(seconds: 600)
-    @Option(help: "How long to wait for the cluster's turn.") var wait: TimeLength = TimeLength(seconds: 0)
+    @Option(help: "How long to wait for the maintenance lock.") var wait: TimeLength = TimeLength(seconds: 0)
     @OptionGroup var consent: ConsentOptions
     @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 

@@ -11,8 +11,8 @@ struct RemoveCommand: DestroyingCommand {
             away first. Volumes and backups stay on the machine. You can repeat an interrupted command.
             """)
     @Argument(help: "The name of the master or node.") var name: String
-    @Flag(help: "The machine stays off: change only the cluster.") var lost: Bool = false
-    @Flag(help: "Erase only this stopped machine, and do not ask its cluster.") var local: Bool = false
+    @Flag(help: "Remove a machine that is permanently down, without erasing it.") var lost: Bool = false
+    @Flag(help: "Only erase this stopped machine, without contacting its cluster.") var local: Bool = false
     @Flag(help: "Go on although the node has local volumes, or pods that must not be evicted.")
     var acceptDataLoss: Bool = false
     @Option(help: "How long the pods may take to leave.") var timeout: TimeLength = TimeLength(seconds: 300)

@@ -62,7 +62,7 @@ struct TokenCommand: AsyncParsableCommand {
     struct Secret: ReportingCommand {
         static let configuration = CommandConfiguration(
             commandName: "secret", abstract: "Print a new secret for 'tern join --secret-file'. It needs no cluster.")
-        @Option(help: "Print the workers' secret that belongs to the masters' secret in this file; -: standard input.")
+        @Option(help: "Derive the workers' secret from the masters' secret in this file; -: standard input.")
         var workersOf: String?
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
 

@@ -8,14 +8,16 @@ import Turns
 
 struct TurnCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "turn", abstract: "Show, take and release the turn, without which no machine goes out of service.",
-        discussion: "Upgrades, changes of flags and keys, removals, reboots and drills take the turn by themselves.",
+        commandName: "turn",
+        abstract: "Show, take and release the maintenance lock, which Tern's messages call the turn.",
+        discussion: "Upgrades, changes of flags and keys, removals, reboots and drills take the lock automatically.",
         subcommands: [Show.self, Ask.self, Take.self, Release.self, Resume.self], defaultSubcommand: Show.self)
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "show",
-            abstract: "Show who holds the turn.", discussion: "Exits with 1 if the turn is overdue.")
+            abstract: "Show who holds the maintenance lock (the turn).",
+            discussion: "Exits with 1 if the lock is overdue.")
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
@@ -25,7 +27,8 @@ struct TurnCommand: ParsableCommand {
     struct Ask: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "ask",
-            abstract: "Say whether a machine may go now, and take nothing.", discussion: "Exits with 1 if it may not.")
+            abstract: "Say whether a machine may go out of service now, without taking the maintenance lock.",
+            discussion: "Exits with 1 if it may not.")
         @Argument(help: "The name of a master or node.") var machine: String
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
@@ -38,13 +41,13 @@ struct TurnCommand: ParsableCommand {
     struct Take: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "take",
-            abstract: "Announce work on a machine, if the cluster can do without it.",
-            discussion: "The turn stays until 'tern turn release'. Repeat the command to give the work more time.")
+            abstract: "Take the maintenance lock for a machine, if the cluster can spare that machine.",
+            discussion: "The lock is held until 'tern turn release'. Repeat the command to give the work more time.")
         @Argument(help: "The name of a master or node.") var machine: String
-        @Option(help: "What is done, as the verdict and the history show it.") var reason: String
-        @Option(name: .customLong("for"), help: "After this time the work is overdue, and alerts fire.")
+        @Option(help: "The reason, shown in the health status and the history.") var reason: String
+        @Option(name: .customLong("for"), help: "After this time the lock is overdue, and alerts fire.")
         var length: TimeLength = TimeLength(seconds: 3600)
-        @Option(help: "How long to wait for the turn.") var timeout: TimeLength = TimeLength(seconds: 0)
+        @Option(help: "How long to wait for the lock.") var timeout: TimeLength = TimeLength(seconds: 0)
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
 
@@ -63,10 +66,14 @@ struct TurnCommand: ParsableCommand {
     struct Release: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "release",
-            abstract: "End announced work once its machine is back, or give up the work of a command.")
-        @Argument(help: "The machine or ID of your announced work. Without it, the command asks, and ends any work.")
+            abstract: "Release the maintenance lock once its machine is back, or abandon the command that holds it.")
+        @Argument(
+            help: """
+                The machine or ID from 'tern turn take'. Without it, any holder's lock is released after a \
+                confirmation.
+                """)
         var name: String?
-        @Option(help: "How long to wait for the machine of announced work; 0 releases the turn without it.")
+        @Option(help: "How long to wait for the machine to come back; 0 releases the lock at once.")
         var timeout: TimeLength = TimeLength(seconds: 600)
         @OptionGroup var consent: ConsentOptions
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
@@ -81,7 +88,10 @@ struct TurnCommand: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "resume",
             abstract:
-                "Finish the work of a command that has stopped, or undo its change of flags. Run it on any master.")
+                """
+                Finish an interrupted upgrade, key rotation or reboot, or undo an interrupted change of flags. Run it \
+                on any master.
+                """)
         @Option(help: "How long a machine may take to come back.") var timeout: TimeLength = TimeLength(seconds: 300)
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 

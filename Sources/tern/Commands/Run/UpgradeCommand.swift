@@ -24,7 +24,7 @@ struct UpgradeCommand: ParsableCommand {
 
     struct Apply: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "apply", abstract: "Restart one member after the other, until all run this program.",
+            commandName: "apply", abstract: "Restart the members one at a time, until all run this version.",
             discussion: """
                 Install the new package on every machine first. Each restart waits until the cluster is whole. The \
                 command stops at the first problem, and can be repeated.

@@ -7,7 +7,7 @@ extension MemberCommand {
     struct Recover: DestroyingCommand {
         static let configuration = CommandConfiguration(
             commandName: "recover",
-            abstract: "Make a new cluster from one stopped member, when the majority is permanently lost.",
+            abstract: "Make a new cluster from one stopped member, when quorum is permanently lost.",
             discussion: """
                 Everything in this member's data is kept. Writes that this member had not received are lost. The new \
                 cluster has a different ID and rejects members of the old one: delete their data and add them again, \
@@ -24,7 +24,11 @@ extension MemberCommand {
                 not record which member it belongs to and several members have the name given by --name.
                 """)
         var initialClusterToken = "etcd-cluster"
-        @Option(help: "Amount by which to increase the revision. [default: up to the time in microseconds]")
+        @Option(
+            help: """
+                Amount by which to increase the revision. [default: enough to reach the current Unix time in \
+                microseconds]
+                """)
         var bumpRevision: Int64?
         @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
         var thoughOthersAnswer = false

@@ -13,7 +13,8 @@ struct SnapshotCommand: AsyncParsableCommand {
 
     struct Save: ReportingCommand {
         static let configuration = CommandConfiguration(
-            commandName: "save", abstract: "Save a running member, or the data directory of a stopped one.")
+            commandName: "save",
+            abstract: "Save a snapshot of a running member, or of a stopped member's data directory.")
         @Argument(help: "The file to write.") var file: String
         @Option(help: "Instead of an endpoint: the data directory of a stopped member.") var dataDir: String?
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
@@ -40,7 +41,7 @@ struct SnapshotCommand: AsyncParsableCommand {
     struct Restore: ActingCommand {
         static let configuration = CommandConfiguration(
             commandName: "restore",
-            abstract: "Make the data directory of a member of a new cluster.",
+            abstract: "Restore a snapshot into the data directory of one member of a new cluster.",
             discussion: """
                 Every member of the new cluster is restored from the same file with the same flags, except for its \
                 name and directory. Members of the old cluster cannot talk to the new one. Its revision is far above \
