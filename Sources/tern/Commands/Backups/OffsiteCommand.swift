@@ -16,21 +16,26 @@ struct OffsiteCommand: ParsableCommand {
     struct Enable: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "enable",
-            abstract: "Make a first backup, and store the settings if it works.",
+            abstract: "Turn on scheduled offsite backups, if a first backup succeeds.",
             discussion: "Every master needs age, rclone and restic. Repeat the command to change the settings.")
 
         @Argument(help: "A folder for this cluster alone, as rclone names it: REMOTE:PATH.") var remote: String
-        @Option(help: "A public key of age or SSH for all backups, local ones too. May be repeated.")
+        @Option(help: "An age or SSH public key that encrypts all backups, including local ones. May be repeated.")
         var recipient: [String]
-        @Option(help: "rclone's configuration, with the remote. The cluster keeps a copy.") var rcloneConfig: String
-        @Option(help: "When, as for a CronJob; in UTC.") var schedule: String = "0 3 * * *"
-        @Option(help: "Keep so many backups, and so many copies of each volume.") var keep: Int = 14
+        @Option(help: "The rclone configuration file that defines the remote. The cluster keeps a copy.")
+        var rcloneConfig: String
+        @Option(help: "The backup schedule, in cron syntax and UTC.") var schedule: String = "0 3 * * *"
+        @Option(help: "How many backups to keep, and how many copies of each volume.") var keep: Int = 14
         @Flag(
             inversion: .prefixedNo,
-            help: "Copy the volumes of the class local too. [default: as before; at first, if restic is installed]")
+            help: """
+                Also back up volumes of the StorageClass 'local'. [default: as before; initially on if restic is \
+                installed]
+                """)
         var volumes: Bool?
-        @Option(help: "The longest pause of a pod for the copy of its volumes.") var pauseMax: TimeLength = TimeLength(
-            seconds: 5)
+        @Option(help: "How long a pod may be frozen while its volumes are copied.") var pauseMax: TimeLength =
+            TimeLength(
+                seconds: 5)
         @OptionGroup var options: Options
 
         func validate() throws {
@@ -73,7 +78,7 @@ struct OffsiteCommand: ParsableCommand {
     struct Resume: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "resume",
-            abstract: "Let a restored cluster go on with the backups of its original.")
+            abstract: "Resume offsite backups, which pause after a restore.")
 
         @OptionGroup var options: Options
 
@@ -83,7 +88,7 @@ struct OffsiteCommand: ParsableCommand {
     struct Disable: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "disable",
-            abstract: "Make no more backups. Those at the remote stay.")
+            abstract: "Turn off offsite backups. Existing backups stay at the remote.")
 
         @OptionGroup var consent: ConsentOptions
         @OptionGroup var options: Options

@@ -11,12 +11,15 @@ struct RestoreCommand: DestroyingCommand {
         commandName: "restore", abstract: "Make this machine a master again, with the data of a backup.",
         discussion: """
             Stop the masters on all machines first. Afterwards 'tern init' on this one prints the command with which \
-            the others join, with --replace. Existing data on this machine is kept next to the restored data. At \
-            an address that no master of the backup had, the result is a copy that leaves its original alone.
+            the others join, with --replace. Existing data on this machine is kept next to the restored data. If no \
+            master in the backup had this machine's address, the result is a passive copy, which does not disturb the \
+            original cluster.
             """)
     @Argument(
         help: ArgumentHelp(
-            "A file that 'tern backup' wrote; or an offsite backup, or its folder for the newest: REMOTE:PATH.",
+            """
+            A file from 'tern backup', or an offsite backup as REMOTE:PATH. A remote folder selects its newest backup.
+            """,
             valueName: "file"))
     var backup: String?
     @Option(help: "For an encrypted backup: the file with the private key, from age-keygen.")
@@ -36,9 +39,13 @@ struct RestoreCommand: DestroyingCommand {
             """) var advertiseAddress: String?
     @Flag(help: "As --dry-run: restore into a temporary directory, and say what the backup holds.")
     var rehearse: Bool = false
-    @Flag(help: "Take the place of the backup's cluster. Without a file: let the copy that runs here take it.")
+    @Flag(
+        help: """
+            Replace the original cluster instead of making a passive copy. Without a file, promote the copy that runs \
+            here.
+            """)
     var originalIsGone: Bool = false
-    @Flag(help: "Go on even if addresses of the backup's masters answer, because other programs listen there.")
+    @Flag(help: "Continue even if the old masters' addresses answer. Use it if other programs listen there.")
     var thoughOthersAnswer: Bool = false
     @OptionGroup var machine: MachineOptions
     @OptionGroup var consent: ConsentOptions

@@ -50,7 +50,7 @@ struct VolumeCommand: ParsableCommand {
     struct Restore: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "restore",
-            abstract: "Give a claim its data from the offsite backup.",
+            abstract: "Restore a claim's data from the offsite backup.",
             discussion: """
                 The claims that were copied at the same moment are restored with it. Their pods are deleted, and their \
                 successors wait for the data. A node keeps what is replaced for a day.
@@ -93,11 +93,11 @@ struct VolumeCommand: ParsableCommand {
     struct Move: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "move",
-            abstract: "Take a claim's volume to another node, with the other volumes of its pods.",
+            abstract: "Move a claim's volume to another node, with the other volumes of its pods.",
             discussion: "The pods stop only for the last changes. You can interrupt and repeat the command.")
         @OptionGroup var claim: Claim
         @Option(help: "The node for the data. [default: the ready one with the fewest volumes]") var to: String?
-        @Flag(help: "Stop the pods for the whole copy, which then needs no room on their present node.")
+        @Flag(help: "Stop the pods for the whole move. The move then needs no free space on their current node.")
         var stopFirst: Bool = false
         @OptionGroup var consent: ConsentOptions
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions
@@ -113,8 +113,8 @@ struct VolumeCommand: ParsableCommand {
             commandName: "accept-loss",
             abstract: "Let the pods of a claim whose data is lost start with an empty volume.",
             discussion: """
-                It counts once, for the loss that 'tern doctor' shows now. If the volume's node has left the cluster, \
-                the claim is created again, so that its pod can start on another node.
+                The command applies only to the loss that 'tern doctor' shows now. If the volume's node has left the \
+                cluster, the claim is created again, so that its pod can start on another node.
                 """)
         @OptionGroup var claim: Claim
         @OptionGroup var consent: ConsentOptions
@@ -128,7 +128,7 @@ struct VolumeCommand: ParsableCommand {
     struct Erase: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "erase",
-            abstract: "Erase the volume of a deleted claim now, which its node would keep for a day.",
+            abstract: "Erase the volume of a deleted claim now. Otherwise its node keeps it for a day.",
             discussion: "It also erases what a restore or a move has replaced, but never data in use.")
         @OptionGroup var claim: Claim
         @OptionGroup var consent: ConsentOptions

@@ -30,7 +30,7 @@ extension MemberCommand {
                 microseconds]
                 """)
         var bumpRevision: Int64?
-        @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
+        @Flag(help: "Recover even if other members' addresses answer. Use it if other programs listen there.")
         var thoughOthersAnswer = false
         @Flag(help: "Recover, as --yes does. Without either, the command only prints what would happen, and fails.")
         var acceptDataLoss = false
