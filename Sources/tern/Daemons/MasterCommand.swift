@@ -61,7 +61,7 @@ package struct MasterCommand: AsyncParsableCommand {
     var storeMetricsPort: UInt16 = 0
     @Flag(help: "For repairs: run no controllers, scheduler, webhooks or policies, and let etcdctl delete objects.")
     var safeMode: Bool = false
-    @Option(help: "How long a controller or the scheduler may stand still before the master restarts; 0: for ever.")
+    @Option(help: "How long a controller or the scheduler may hang before the master restarts; 0: no limit.")
     var stallTimeout: TimeLength = TimeLength(seconds: 60)
     @OptionGroup(title: "Network") var ranges: ClusterNetworkArguments
     @OptionGroup(title: "Network") var podNetwork: NetworkArguments
@@ -74,14 +74,14 @@ package struct MasterCommand: AsyncParsableCommand {
     var defaultNotReadyTolerationSeconds: Int64?
     @Option(
         help: """
-            Seconds that pods tolerate a node that cannot be reached, unless they say otherwise. With this flag, no \
-            replica is replaced earlier. [default: 300]
+            Seconds that pods tolerate a node that cannot be reached, unless they say otherwise. Setting this flag \
+            stops Tern from replacing pods before their eviction. [default: 300]
             """)
     var defaultUnreachableTolerationSeconds: Int64?
     @Option(
         help: """
-            A worker whose certificate expired more than so many days ago returns only with an administrator's \
-            approval. [default: no limit; 'tern init' writes 30]
+            A worker whose certificate expired more than this many days ago needs an administrator's approval to \
+            rejoin. [default: no limit; 'tern init' writes 30]
             """)
     var nodeReturnDays: UInt16?
     @Option(help: "Milliseconds between the leader's heartbeats; the same on every master. [default: 50]")
@@ -106,7 +106,8 @@ package struct MasterCommand: AsyncParsableCommand {
     var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
-    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
+    @Flag(
+        inversion: .prefixedNo, exclusivity: .chooseLast, help: "Allow 'tern drill' to inject faults on this machine.")
     var drills: Bool = true
 
     @OptionGroup(title: "Balancer") var stop: StopArguments

@@ -124,12 +124,14 @@ package struct WorkerCommand: AsyncParsableCommand {
     var manifestUrl: String?
     @Option(
         help: """
-            Run pods that select tern.local/fencing, and stop them when the node is cut off. This device, usually \
-            /dev/watchdog, resets the machine if that fails; 'none' does without, and is only for trials.
+            Run pods that select tern.local/fencing, and stop them when the node is cut off. The value is a watchdog \
+            device, usually /dev/watchdog, which resets the machine if the pods cannot be stopped. Use 'none' only for \
+            tests.
             """)
     var fencingWatchdog: String?
 
-    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
+    @Flag(
+        inversion: .prefixedNo, exclusivity: .chooseLast, help: "Allow 'tern drill' to inject faults on this machine.")
     var drills: Bool = true
 
     @OptionGroup(title: "TLS") var tls: TLSArguments

@@ -13,7 +13,7 @@ struct CertificateArguments: ParsableArguments {
     var tlsCertFile: String?
     @Option(help: "The key (PEM) of --tls-cert-file.")
     var tlsPrivateKeyFile: String?
-    @Option(help: "A further such certificate: CERT,KEY or CERT,KEY:NAME,NAME; may be repeated.")
+    @Option(help: "An additional certificate like --tls-cert-file: CERT,KEY or CERT,KEY:NAME,NAME; may be repeated.")
     var tlsSniCertKey: [String] = []
     @Option(help: "CAs (PEM) whose client certificates are accepted beside those of the cluster's own CA.")
     var clientCaFile: String?

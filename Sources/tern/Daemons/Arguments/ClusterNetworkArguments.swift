@@ -33,7 +33,10 @@ struct ClusterNetworkArguments: ParsableArguments {
     @Option(help: "none, or static: load balancers get addresses from --load-balancer-addresses.")
     var cloudProvider = CloudProviderName.none
     @Option(
-        help: "With --cloud-provider static: free addresses of the workers' network, as a-b, CIDRs or single ones.")
+        help: """
+            With --cloud-provider static: free addresses in the workers' network, as ranges (A-B), CIDRs or single \
+            addresses.
+            """)
     var loadBalancerAddresses = ""
 }
 

@@ -25,7 +25,7 @@ struct ControllerArguments: ParsableArguments {
     @Option(help: "Whether a lost node keeps its volumes until it is marked out of service: true or false.")
     var disableForceDetachOnTimeout: Bool = false
     @Option(
-        help: "How long a generated token Secret may be unused until it becomes invalid, and then until it is deleted.")
+        help: "A generated token Secret becomes invalid when unused for this long, and is deleted after as long again.")
     var legacyServiceAccountTokenCleanUpPeriod = TimeLength(seconds: 365 * 86_400)
     @OptionGroup var nodes: NodeLifecycleArguments
     @OptionGroup var autoscaler: AutoscalerArguments
@@ -69,13 +69,13 @@ struct NodeLifecycleArguments: ParsableArguments {
     var nodeMonitorPeriod = TimeLength(seconds: Int32(FailoverTimes.Heartbeat.monitorPeriod / 1000))
     @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
     var nodeMonitorGracePeriod = TimeLength(seconds: Int32(FailoverTimes().gracePeriod / 1000))
-    @Option(help: "The same for a node that has never reported.")
+    @Option(help: "The grace period for a node that has never sent a heartbeat.")
     var nodeStartupGracePeriod = TimeLength(seconds: Int32(FailoverTimes.Heartbeat.startupGracePeriod / 1000))
-    @Option(help: "On how many failed nodes of a zone eviction starts each second.")
+    @Option(help: "The number of failed nodes per second and zone on which eviction starts.")
     var nodeEvictionRate: Double = 0.1
-    @Option(help: "The same in a large zone that is unhealthy. A small one evicts nothing.")
+    @Option(help: "The eviction rate in a large unhealthy zone. In a small unhealthy zone, eviction stops.")
     var secondaryNodeEvictionRate: Double = 0.01
-    @Option(help: "The share of failed nodes, at least 3, from which a zone is unhealthy.")
+    @Option(help: "A zone is unhealthy when this fraction of its nodes, and at least 3 nodes, have failed.")
     var unhealthyZoneThreshold: Double = 0.55
     @Option(help: "A zone with more nodes than this is large.")
     var largeClusterSizeThreshold: Int = 50
@@ -107,9 +107,9 @@ struct AutoscalerArguments: ParsableArguments {
     var horizontalPodAutoscalerSyncPeriod = TimeLength(seconds: 15)
     @Option(help: "For how long a higher recommendation prevents scaling down, at most 1h.")
     var horizontalPodAutoscalerDownscaleStabilization = TimeLength(seconds: 300)
-    @Option(help: "By which share a metric may miss its target without scaling.")
+    @Option(help: "The fraction by which a metric may miss its target without causing scaling.")
     var horizontalPodAutoscalerTolerance: Double = 0.1
-    @Option(help: "For how long after its start the CPU use of a pod counts only once the pod is ready.")
+    @Option(help: "For this long after a pod starts, its CPU use counts only if it is ready.")
     var horizontalPodAutoscalerCpuInitializationPeriod = TimeLength(seconds: 300)
     @Option(help: "A pod that became unready within this time of its start counts as never ready.")
     var horizontalPodAutoscalerInitialReadinessDelay = TimeLength(seconds: 30)

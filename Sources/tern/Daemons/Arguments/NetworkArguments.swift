@@ -13,11 +13,17 @@ struct NetworkArguments: ParsableArguments {
     var overlay = "vxlan"
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Enforce NetworkPolicies, unless another program does. Workers that join get the masters' value.")
+        help: """
+            Enforce NetworkPolicies. Turn it off if another program enforces them. Workers that join get the masters' \
+            value.
+            """)
     var networkPolicy = true
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Route traffic to Services, unless another program does. Workers that join get the masters' value.")
+        help: """
+            Route Service traffic, as kube-proxy does. Turn it off if another program routes it. Workers that join get \
+            the masters' value.
+            """)
     var proxy = true
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,

@@ -5,7 +5,7 @@ import NIOCore
 import Program
 
 struct StopArguments: ParsableArguments {
-    @Option(help: "How long a stopping master serves on after /readyz has begun to fail; up to 3m.")
+    @Option(help: "How long a stopping master keeps serving after /readyz has begun to fail; up to 3m.")
     var shutdownDelayDuration: TimeLength = TimeLength(seconds: 0)
     @Flag(help: "While a stopping master finishes its requests, answer new ones with 429 instead of closing the port.")
     var shutdownSendRetryAfter: Bool = false
