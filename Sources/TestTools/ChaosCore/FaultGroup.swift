@@ -1,5 +1,5 @@
 // The one notation for faults, and its parser (decision 0088). A fault is `NAME[@TARGET][:LENGTH]`. `+` joins faults
-// that strike together, and commas or spaces separate those that strike in turn. No I/O.
+// that strike together, and commas or spaces separate faults that follow each other. No I/O.
 import System
 
 /// Why a text names no fault that can strike.
@@ -57,8 +57,8 @@ package struct TimedFault: Hashable, Sendable, CustomStringConvertible {
 package struct FaultGroup: Hashable, Sendable, CustomStringConvertible {
     /// For help texts.
     package static let notation: String = """
-        A fault is NAME[@TARGET][:LENGTH], as in kill@leader:15s. '+' joins faults that strike together, and commas \
-        separate those that strike in turn. 'tern faults' lists the names and targets.
+        A fault is NAME[@TARGET][:LENGTH], as in kill@leader:15s. '+' joins faults that happen together, and commas \
+        separate faults that follow each other. 'tern faults' lists the names and targets.
         """
     private static let partsMax: Int = 8
     private static let groupsMax: Int = 1000

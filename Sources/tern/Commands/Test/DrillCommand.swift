@@ -13,25 +13,32 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "drill", abstract: "Test that this cluster and your application survive faults.",
         discussion: """
-            Run it on a master. While test clients work, it moves leadership, restarts each master, and kills, \
-            freezes and cuts off the leader. It also freezes the master that holds a shared address. Each fault ends \
-            by a timer on its machine. Exits with 1 unless all passed.
+            Run it on a master. While test clients work, it moves leadership, restarts each master, and kills, freezes \
+            and cuts off the leader. It also freezes the master that holds the virtual IP. Each fault ends by a timer \
+            on its machine. Exits with 1 unless all passed.
 
-            With --faults it strikes those instead. \(FaultGroup.notation)
+            With --faults it injects those faults instead. \(FaultGroup.notation)
             """)
 
-    @Option(help: "The faults to strike in place of the standard steps, such as kill@each-worker,pause@leader:10s.")
+    @Option(help: "The faults to inject instead of the standard steps, such as kill@each-worker,pause@leader:10s.")
     var faults: String?
-    @Option(name: .customLong("repeat"), help: "How often all steps run; a role gets its next host each time.")
+    @Option(
+        name: .customLong("repeat"),
+        help: "How many times to run all steps. A role such as 'worker' selects the next host each time.")
     var repeats: Int = 1
     @Option(help: "Also take this worker's machine off the network for 12 s; may be repeated.")
     var worker: [String] = []
-    @Option(help: "How long the leader is frozen or cut off, or each of --faults lasts. [default: 5s, or the fault's]")
+    @Option(
+        help: """
+            How long the leader is frozen or cut off. With --faults, the duration of faults that specify none. \
+            [default: 5s, or each fault's own default]
+            """)
     var faultTime: TimeLength?
-    @Option(help: "The longest pause of writes that passes.") var pauseMax: TimeLength = TimeLength(
+    @Option(help: "A step fails if writes pause for longer than this.") var pauseMax: TimeLength = TimeLength(
         seconds: 4)
-    @Option(help: "Any image that every worker has; the test pods run nothing of it.") var image: String = PauseImage
-        .reference
+    @Option(help: "The test pods' image. Every worker must have it, but its contents do not matter.") var image:
+        String = PauseImage
+            .reference
     @Option(help: "A URL of your application, which must answer GET with a status below 400; may be repeated.")
     var url: [String] = []
     @Option(help: "A shell command that exits with 0 while your application works; may be repeated.")
@@ -41,7 +48,7 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
     @Option(help: "How long a --url or --check may fail under one fault.")
     var outageMax: TimeLength = TimeLength(seconds: 4)
     @Option(help: "Write the results as JUnit XML to this file.") var junit: String?
-    @Option(name: .customLong("report"), help: "Write a page with the timeline to this file.") var page: String?
+    @Option(name: .customLong("report"), help: "Write an HTML report with the timeline to this file.") var page: String?
     @OptionGroup var consent: ConsentOptions
     @Option(name: .output, help: .form) var form: CommandReport.Form = .text
     @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions

@@ -16,7 +16,11 @@ struct KillCommand: ActingCommand {
         commandName: "kill",
         abstract: "Kill every process of a host with SIGKILL; `tern start` brings it back with its data.")
     @OptionGroup var host: HostArgument
-    @Flag(help: "As in a power cut: its peers see silence, and it loses unsynced data, rules and devices.")
+    @Flag(
+        help: """
+            Simulate a power cut. The host stops answering, and loses its unsynced data and Tern's nftables rules and \
+            tunnel devices.
+            """)
     var power = false
 
     func run() throws {

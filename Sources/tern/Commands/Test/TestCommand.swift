@@ -21,7 +21,7 @@ struct TestCommand: AsyncParsableCommand {
 
 struct TestRunCommand: AsyncParsableCommand, ServingCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "Run a command on a new cluster, first without faults and then under each.",
+        commandName: "run", abstract: "Run a command on a new cluster, first without faults and then under each fault.",
         discussion: """
             Exits with 1 if your test failed, and with 2 if Tern did. A fault is NAME[@PLACE][:LENGTH], where the place \
             is a role or a host, or for the API the number of a write: kill@leader:15s, crash@3.
@@ -37,28 +37,39 @@ struct TestRunCommand: AsyncParsableCommand, ServingCommand {
     var masters: Int?
     @Option(help: "The number of simulated nodes, up to 100.")
     var nodes: Int = 0
-    @Option(help: "all, none, or faults with commas between them; repeatable. [default: all]")
+    @Option(help: "The faults to inject: all, none, or a comma-separated list; repeatable. [default: all]")
     var faults: [String] = []
-    @Option(help: "Try each fault at one write after another, and start rounds for this long. [default: 3m for all]")
+    @Option(
+        help: """
+            How long to keep starting test rounds, which inject each fault at each write in turn. [default: 3m with \
+            --faults all]
+            """)
     var budget: TimeLength?
     @Option(help: "How many rounds run at a time, up to 64. [default: 12 for each core with a budget, and otherwise 1]")
     var jobs: Int?
-    @Option(help: "Chooses the writes at which faults begin, and their hosts. [default: random]")
+    @Option(help: "The seed that selects when and on which hosts faults are injected. [default: random]")
     var seed: UInt64?
-    @Option(name: .customLong("run"), help: "A shell command that runs your operator. Only it meets the faults then.")
+    @Option(
+        name: .customLong("run"),
+        help: """
+            A shell command that runs your operator. The faults then affect only the operator, not the test command.
+            """)
     var operatorScripts: [String] = []
     @Option(help: "How many processes of --run to start, up to 5.")
     var replicas: Int = 1
     @Option(help: "NAMESPACE/NAME of the ServiceAccount whose rights the operator has. [default: an administrator's]")
     var serviceAccount: String?
-    @Option(help: "A shell command that runs before the operator starts, to create definitions and roles; repeatable.")
+    @Option(help: "A shell command that runs before the operator starts, to create CRDs and roles; repeatable.")
     var setup: [String] = []
     @Option(help: "A shell command that must succeed within --settle at the end of each round; repeatable.")
     var check: [String] = []
     @Option(
-        help: "A RESOURCE, RESOURCE:FIELD or other part that the verdicts pass over, as findings name it; repeatable.")
+        help: """
+            A RESOURCE, RESOURCE:FIELD or @INVARIANT to leave unchecked; repeatable. Failure reports name the value to \
+            use.
+            """)
     var ignore: [String] = []
-    @Option(help: "How long the operator may take after the command and the fault have ended.")
+    @Option(help: "How long the operator may take to converge after the command and the fault have ended.")
     var settle: TimeLength = TimeLength(seconds: 90)
     @Option(help: "How long the command may take in one round.")
     var timeout: TimeLength = TimeLength(seconds: 600)

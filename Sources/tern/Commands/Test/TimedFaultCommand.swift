@@ -10,10 +10,11 @@ import TestCluster
 
 struct TimedFaultCommand: AsyncParsableCommand, ActingCommand {
     static let configuration = CommandConfiguration(
-        commandName: "fault", abstract: "Strike with a fault and heal it: tern fault kill@leader --for 15s",
+        commandName: "fault", abstract: "Inject a fault and then end it: tern fault kill@leader --for 15s",
         discussion: """
             Inside 'tern test' it acts on that test's cluster, and elsewhere on the development cluster. It prints a \
-            line when the fault acts, and returns when it has ended. The fault also heals if this command is killed.
+            line when the fault is injected, and returns when the fault has ended. The fault also ends if this command \
+            is killed.
 
             \(FaultGroup.notation)
             """)
@@ -26,9 +27,9 @@ struct TimedFaultCommand: AsyncParsableCommand, ActingCommand {
 
     @Argument(help: "The faults, such as kill@worker+delay@all.")
     var fault: String
-    @Option(name: .customLong("for"), help: "The length of faults that name none. [default: see 'tern faults']")
+    @Option(name: .customLong("for"), help: "The duration of faults that specify none. [default: see 'tern faults']")
     var length: TimeLength?
-    @Flag(help: "Inside a test: return as soon as the fault acts.")
+    @Flag(help: "Inside a test: return as soon as the fault is injected.")
     var noWait: Bool = false
 
     func run() async throws {
