@@ -54,7 +54,7 @@ enum Overview {
             [
                 Row(
                     StatusCommand.self, LeaderCommand.self, DoctorCommand.self, NotifyCommand.self,
-                    for: "see the verdict, or have it sent to you"),
+                    for: "see the health status, or be notified"),
                 Row(HistoryCommand.self, TraceCommand.self, DashboardCommand.self, for: "see what has happened")
             ]
         )

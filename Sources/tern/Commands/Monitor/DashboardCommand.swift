@@ -7,9 +7,9 @@ struct DashboardCommand: AsyncParsableCommand, ServingCommand {
     static let configuration = CommandConfiguration(
         commandName: "dashboard", abstract: "Show the cluster in a browser: prints a URL, and serves it until Ctrl-C.",
         discussion: """
-            The page shows the verdict, the machines and what the death of each would cost, and also pods, logs, \
-            history and events. It only reads, as the user of the kubeconfig. The URL contains a key, which gives \
-            anyone the same read access. From another machine: ssh -L 8765:127.0.0.1:8765 HOST.
+            The page shows the health status, the machines and the impact of losing each, and also pods, logs, history \
+            and events. It only reads, as the user of the kubeconfig. The URL contains a key, which gives anyone the \
+            same read access. From another machine: ssh -L 8765:127.0.0.1:8765 HOST.
             """)
     @Option(help: "The port on 127.0.0.1; 0: a free one. [default: 8765, or a free one when it is taken]")
     var port: Int?

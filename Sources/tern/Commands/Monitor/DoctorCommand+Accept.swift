@@ -6,20 +6,24 @@ import Health
 import Program
 
 struct AcceptArguments: ParsableArguments {
-    @Option(help: .init("Let a finding no longer count for the verdict, and check nothing.", valueName: "finding"))
+    @Option(
+        help: .init("Exclude a finding (a failed check) from the health status. No checks run.", valueName: "finding"))
     var accept: String?
-    @Option(help: .init("Let an accepted finding count again, and check nothing.", valueName: "finding"))
+    @Option(help: .init("Include an accepted finding in the health status again. No checks run.", valueName: "finding"))
     var unaccept: String?
     @Option(
         help:
-            "With --accept or --unaccept: only for this subject, such as a node; '*' is all. [default: those that have the finding now; to take it back, all]"
+            """
+            With --accept or --unaccept: only for this subject, such as a node; '*' is all. [default: for --accept, \
+            the subjects that have the finding now; for --unaccept, all]
+            """
     )
     var subject: String?
     @Option(
         name: .customLong("for"),
         help: "With --accept: how long the acceptance lasts, such as 2h or 7d. [default: for ever]")
     var length: TimeLength?
-    @Flag(help: "List the accepted findings, and check nothing.") var accepted: Bool = false
+    @Flag(help: "List the accepted findings. No checks run.") var accepted: Bool = false
 
     /// nil without any of these flags.
     var change: Acceptance? {

@@ -10,10 +10,10 @@ struct DoctorCommand: ReportingCommand {
         discussion: """
             Exits with 1 when something is wrong. On a master it checks the machine and the whole cluster, on a worker \
             the machine, and with a kubeconfig what the API shows. A single master and the lack of offsite backups \
-            put the verdict at risk, but are only notes for the exit status.
+            make the health status 'at risk', but do not change the exit status.
             """)
     @Flag(help: "Show only what is wrong.") var quiet = false
-    @Flag(help: "Also say what the death of each machine would do. This causes no fault.") var whatIf = false
+    @Flag(help: "Also predict the impact of losing each machine. No fault is injected.") var whatIf = false
     @Option(name: .output, help: .form) var form: CommandReport.Form = .text
     @OptionGroup(title: "Acceptance") var acceptance: AcceptArguments
     @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions

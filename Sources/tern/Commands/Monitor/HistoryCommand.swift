@@ -8,10 +8,10 @@ struct HistoryCommand: ReportingCommand {
         commandName: "history",
         abstract: "Show what has happened in the last 30 days. ",
         discussion: """
-            It lists elections, lost and returned machines, evictions, moves of the shared address, repairs, restores, \
+            It lists elections, lost and returned machines, evictions, failovers of the virtual IP, repairs, restores, \
             upgrades and findings, oldest first.
             """)
-    @Option(help: "Show only the last part, such as 7d, 12h or 30m. [default: 30d]") var since: TimeLength?
+    @Option(help: "Show only entries newer than this, such as 7d, 12h or 30m. [default: 30d]") var since: TimeLength?
     @Flag(name: .shortAndLong, help: "Go on printing new entries. With -o json, each entry is one line.")
     var follow: Bool = false
     @Option(name: .output, help: .form) var form: CommandReport.Form = .text

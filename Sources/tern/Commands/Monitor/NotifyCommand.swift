@@ -10,14 +10,14 @@ extension NoticeFormat: ExpressibleByArgument {}
 
 struct NotifyCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "notify", abstract: "Send the changes of the verdict to Alertmanager, ntfy or Slack.",
+        commandName: "notify", abstract: "Send changes of the health status to Alertmanager, ntfy or Slack.",
         subcommands: [Show.self, Enable.self, Test.self, Resume.self, Disable.self], defaultSubcommand: Show.self)
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "show",
-            abstract: "Show who is told, without the secret part of a URL.",
-            discussion: "Exits with 1 if the leader's last message was not taken, or if the cluster was restored.")
+            abstract: "Show where notifications go, without the secret parts of the URLs.",
+            discussion: "Exits with 1 if the leader's last message was not delivered, or if the cluster was restored.")
 
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
@@ -30,13 +30,17 @@ struct NotifyCommand: ParsableCommand {
     struct Enable: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "enable",
-            abstract: "Let each master send a test, and store the settings if all arrive.",
+            abstract: "Turn on notifications, if a test message from each running master arrives.",
             discussion: "A URL may have USER:PASSWORD@ before its host. Repeat the command to replace all settings.")
 
-        @Argument(help: "The URL that gets each change of the verdict.") var url: String?
+        @Argument(help: "The URL to notify when the health status changes.") var url: String?
         @Option(help: "The form of a message. [default: alertmanager or slack if the URL is theirs, otherwise ntfy]")
         var format: NoticeFormat?
-        @Option(help: "A dead man's switch. The leader sends it a GET regularly, unless the verdict is failing.")
+        @Option(
+            help: """
+                The URL of a dead man's switch. The leader sends it regular heartbeats (GET), unless the health status \
+                is 'failing'.
+                """)
         var aliveUrl: String?
         @Option(help: "The time between two calls of --alive-url.") var aliveEvery: TimeLength = TimeLength(seconds: 60)
         @Option(help: "The name of this cluster in messages.") var name: String = "tern"
@@ -68,7 +72,7 @@ struct NotifyCommand: ParsableCommand {
     struct Test: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "test",
-            abstract: "Let each master send a test message and a sign of life.")
+            abstract: "Make each master send a test message, and a heartbeat to --alive-url.")
 
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 
@@ -78,7 +82,7 @@ struct NotifyCommand: ParsableCommand {
     struct Resume: AsyncParsableCommand, ActingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "resume",
-            abstract: "Let a restored cluster go on with the receivers of its original.")
+            abstract: "Resume notifications, which pause after a restore.")
 
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 
@@ -88,7 +92,7 @@ struct NotifyCommand: ParsableCommand {
     struct Disable: DestroyingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "disable",
-            abstract: "Send nothing any more, and forget the URLs.")
+            abstract: "Turn off notifications and heartbeats, and delete the stored URLs.")
 
         @OptionGroup var consent: ConsentOptions
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions

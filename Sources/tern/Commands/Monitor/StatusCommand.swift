@@ -5,7 +5,7 @@ import Program
 
 struct StatusCommand: ReportingCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show the masters, their leader and the verdict.",
+        commandName: "status", abstract: "Show the masters, their leader and the cluster's health status.",
         discussion: "Exits with 1 only when the cluster refuses writes, or no master answers.")
     @Flag(help: "Act as a Nagios plugin: exit with 0 for ok, 1 for at risk, 2 for failing and 3 for unknown.")
     var nagios: Bool = false

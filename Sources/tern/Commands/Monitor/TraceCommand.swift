@@ -11,7 +11,8 @@ struct TraceCommand: AsyncParsableCommand {
 
     struct Pod: ReportingCommand {
         static let configuration = CommandConfiguration(
-            commandName: "pod", abstract: "The creation of a pod: client, API server, store, scheduler, kubelet.",
+            commandName: "pod",
+            abstract: "Show the steps of a pod's creation: client, API server, store, scheduler, kubelet.",
             discussion: """
                 AFTER counts from the first step. A time with ~ is known to the second only: it comes from the pod or \
                 its events. When the pod is stuck, the last lines name the cause and a command that helps.
