@@ -1,5 +1,5 @@
 // The one notation for faults, and its parser (decision 0088). A fault is `NAME[@TARGET][:LENGTH]`. `+` joins faults
-// that strike together, and commas or spaces separate faults that follow each other. No I/O.
+// that strike together, and commas or spaces separate those that strike in turn. No I/O.
 import System
 
 /// Why a text names no fault that can strike.

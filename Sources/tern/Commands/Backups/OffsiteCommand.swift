@@ -33,9 +33,8 @@ struct OffsiteCommand: ParsableCommand {
                 installed]
                 """)
         var volumes: Bool?
-        @Option(help: "How long a pod may be frozen while its volumes are copied.") var pauseMax: TimeLength =
-            TimeLength(
-                seconds: 5)
+        @Option(help: "How long a pod may be frozen while its volumes are copied.")
+        var pauseMax: TimeLength = TimeLength(seconds: 5)
         @OptionGroup var options: Options
 
         func validate() throws {

@@ -89,8 +89,8 @@ struct TurnCommand: ParsableCommand {
             commandName: "resume",
             abstract:
                 """
-                Finish an interrupted upgrade, key rotation or reboot, or undo an interrupted change of flags. Run it \
-                on any master.
+                Finish an interrupted upgrade, key rotation, reboot or poweroff, or undo an interrupted change of \
+                flags. Run it on any master.
                 """)
         @Option(help: "How long a machine may take to come back.") var timeout: TimeLength = TimeLength(seconds: 300)
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions

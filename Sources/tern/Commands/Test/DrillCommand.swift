@@ -36,9 +36,8 @@ struct DrillCommand: ReportingCommand, DestroyingCommand {
     var faultTime: TimeLength?
     @Option(help: "A step fails if writes pause for longer than this.") var pauseMax: TimeLength = TimeLength(
         seconds: 4)
-    @Option(help: "The test pods' image. Every worker must have it, but its contents do not matter.") var image:
-        String = PauseImage
-            .reference
+    @Option(help: "The test pods' image. Every worker must have it, but its contents do not matter.")
+    var image: String = PauseImage.reference
     @Option(help: "A URL of your application, which must answer GET with a status below 400; may be repeated.")
     var url: [String] = []
     @Option(help: "A shell command that exits with 0 while your application works; may be repeated.")
