@@ -61,6 +61,8 @@ extension ClusterTests {
                     """)
             }.joined()
         }
+        let target = #"{"targets":["10.89.0.21:10250"],"labels":{"node":"w1"}}"#
+        #expect(try component(6443, "/tern/targets").components(separatedBy: target).count == 4)
         let node = "/api/v1/nodes/\(home)/proxy/metrics"
         let pages = [
             "master": try cluster.kubectl("get", "--raw", "/metrics"),

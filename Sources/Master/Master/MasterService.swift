@@ -29,7 +29,9 @@ import Turns
 struct MasterService: HTTPService {
     private static let prefix = "/tern/"
     /// A client may read these with the right to monitor, or with a role for the path.
-    private static let monitorPaths: Set<String> = [Verdict.mastersPath, HistoryStore.path, Turn.path]
+    private static let monitorPaths: Set<String> = [
+        Verdict.mastersPath, HistoryStore.path, Turn.path, APIServer.scrapeTargetsPath
+    ]
     /// The report names the webhooks that have refused a request within this time.
     private static let refusalSeconds: Double = 120
     let server: APIServer
@@ -179,6 +181,12 @@ struct MasterService: HTTPService {
             do throws(StatusError) {
                 sendJSON(response, 200, try HistoryStore(replica).answer(since: request.query("since")))
             } catch { sendJSON(response, error.code, error.status) }
+        case ("GET", APIServer.scrapeTargetsPath):
+            Task {
+                do throws(StatusError) { sendJSON(response, 200, try await server.scrapeTargets()) } catch {
+                    sendJSON(response, error.code, error.status)
+                }
+            }
         case ("GET", Dashboard.writesPath):
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
         case ("GET", ClusterSettings.path):

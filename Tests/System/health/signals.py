@@ -12,7 +12,7 @@ from Tests.Support.Harness import Failure
 from Tests.Support.Harness.devcluster import address
 from Tests.Support.Harness.processes import Processes
 
-from .cluster import MASTERS, WORKERS, Cluster, wait_for
+from .cluster import MASTERS, Cluster, wait_for
 
 MONITORING = Path(__file__).resolve().parents[3] / "packaging/monitoring"
 LEVELS = ("ok", "at risk", "failing")
@@ -109,8 +109,6 @@ class Prometheus:
         (folder / "token").write_text(token.strip())
         shutil.copy(cluster.pki / "ca.crt", folder)
         shutil.copy(MONITORING / "tern-rules.yml", folder)
-        nodes = [{"targets": [f"{address(worker)}:10250"], "labels": {"node": worker}} for worker in WORKERS]
-        (folder / "nodes.yml").write_text(json.dumps(nodes))
         settings = (MONITORING / "prometheus.yml").read_text().replace("interval: 15s", "interval: 5s")
         (folder / "prometheus.yml").write_text(re.sub(r"10\.0\.0\.(\d)", lambda m: address(f"m{m[1]}"), settings))
         flags = ["--config.file=prometheus.yml", f"--web.listen-address=127.0.0.1:{self.PORT}"]

@@ -42,8 +42,9 @@ def monitoring() -> list[Step]:
     return [
         prometheus("cp /usr/share/tern/monitoring/prometheus.yml", 2),
         Holds("kubectl -n kube-system get secret prometheus-token -o yaml | grep ' token: '"),
-        prometheus("kubectl -n kube-system get secret prometheus-token -o go-template='{{.data.token", 3),
-        Holds("grep 10.99.0.4:10250 nodes.yml"),
+        prometheus("kubectl -n kube-system get secret prometheus-token -o go-template='{{.data.token", 2),
+        Holds("curl -fsS --cacert ca.crt -H \"Authorization: Bearer $(cat token)\" https://10.99.0.1:6443/tern/targets"
+              " | grep 10.99.0.4:10250"),
         Holds("curl -fsS --cacert ca.crt -H \"Authorization: Bearer $(cat token)\" https://10.99.0.4:10250/metrics"),
         page("curl --cacert ca.crt https", own=master, says="at risk"),
         page("curl --cacert ca.crt -H", own=master, says="no-backups"),
