@@ -212,6 +212,32 @@ struct ClusterTests {
         }
     }
 
+    @Test func `a node without a range is warned once, and gets that of a deleted node`() async throws {
+        let cluster = try await LoopsCluster(podRange: "10.244.0.0/23")
+        let client = cluster.client
+        func range(_ name: String) async throws -> String? {
+            try await client.get(.nodes, namespace: nil, name: name)["spec", "podCIDR"]?.string
+        }
+        func warnings(_ name: String) async throws -> [Int64] {
+            try await client.list(.events, namespace: nil, ListOptions()).items
+                .filter { $0["reason"] == "CIDRNotAvailable" && $0["involvedObject", "name"]?.string == name }
+                .map { $0["count"]?.int ?? 0 }
+        }
+        do {
+            for name in ["w1", "w2", "w3", "w4"] {
+                try await cluster.join(name)
+                try await cluster.until("a range or a warning for \(name)") {
+                    let isWarned = try await !warnings(name).isEmpty
+                    return try await range(name) != nil || isWarned
+                }
+            }
+            #expect(try await warnings("w3") == [1])
+            try await client.delete(.nodes, namespace: nil, name: "w1", DeleteOptions())
+            try await cluster.until("w3 has the range") { try await range("w3") == "10.244.0.0/24" }
+        } catch { Issue.record(error) }
+        await cluster.stop()
+    }
+
     @Test func `a namespace gets its default objects, and is emptied when it is deleted`() async throws {
         try await withCluster { cluster in
             let client = cluster.client

@@ -12,6 +12,8 @@ struct NodeLoops: ControllerArea {
     /// The interval between checks of the node roles. No Node event reports that a node's machine has also become a
     /// master.
     private static let rolesPeriodMilliseconds: Int64 = 20_000
+    /// Events expire, so a node that still has no pod CIDR is warned again after this time.
+    private static let warningMilliseconds: Int64 = 600_000
     private let caches: Caches
     private let health: Locked<NodeHealth>
     /// The nodes that the next round of `lifecycle` must look at, while all are ready and their heartbeats come. Nil if
@@ -23,6 +25,8 @@ struct NodeLoops: ControllerArea {
     private let podRanges: [PodRange]
     /// Assigns pod CIDRs to nodes.
     private let ranges: Loop
+    /// When each node for which no pod CIDR is free got its last warning, by UID, on the monotonic clock.
+    private let waiting: Locked<[String: Int64]> = Locked([:])
     /// Labels the nodes that are also masters as `control-plane`.
     private let roles: Loop
     private let podGC: Loop
@@ -43,12 +47,7 @@ struct NodeLoops: ControllerArea {
             }
         }
         eviction = Self.eviction(setup)
-        ranges = Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
-            let nodes = caches.nodes.all
-            let complete = Set(nodes.filter { !NodeIPAMPlan.isIncomplete($0, options.podRanges) }.map(\.name))
-            let pods = complete.count == nodes.count ? [] : caches.pods.all { !complete.contains($0.nodeName) }
-            return await leader.perform(apart: NodeIPAMPlan.changes(nodes, options.podRanges, pods: pods).map { [$0] })
-        }
+        ranges = Self.ranges(setup, waiting)
         roles = Loop("node-role-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
             let masters: Set<String> = options.masters()
             let nodes: [NodeView] = masters.compactMap { caches.nodes.get($0.lowercased()) }
@@ -75,6 +74,29 @@ struct NodeLoops: ControllerArea {
             // A conflict needs no retry, because the next round sees the changed pod.
             result.failures.removeAll { $0.error.isConflict }
             result.requeueAfter = Self.podGCPeriodMilliseconds
+            return result
+        }
+    }
+
+    private static func ranges(_ setup: ControllerSetup, _ waiting: Locked<[String: Int64]>) -> Loop {
+        let (caches, podRanges): (Caches, [PodRange]) = (setup.caches, setup.options.podRanges)
+        return Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
+            let (nodes, now): ([NodeView], Int64) = (caches.nodes.all, MonotonicClock.milliseconds)
+            let complete: Set<String> = Set(nodes.filter { !NodeIPAMPlan.isIncomplete($0, podRanges) }.map(\.name))
+            let pods: [PodView] =
+                complete.count == nodes.count ? [] : caches.pods.all { !complete.contains($0.nodeName) }
+            let planned: [Change] = NodeIPAMPlan.changes(nodes, podRanges, pods: pods)
+            let due: [Change] = waiting.withLock { waiting in
+                let warned: [String: Int64] = exchange(&waiting, with: [:])
+                return planned.filter { change in
+                    guard case .event(let event) = change else { return true }
+                    let recent: Int64? = warned[event.about.uid].flatMap { now - $0 < warningMilliseconds ? $0 : nil }
+                    waiting[event.about.uid] = recent ?? now
+                    return recent == nil
+                }
+            }
+            var result: ReconcileResult = await leader.perform(apart: due.map { [$0] })
+            if waiting.withLock({ !$0.isEmpty }) { result.requeueAfter = result.requeueAfter ?? warningMilliseconds }
             return result
         }
     }
@@ -202,7 +224,8 @@ struct NodeLoops: ControllerArea {
     }
 
     func registerHandlers() {
-        caches.nodes.onChange { [health, unsettled, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
+        caches.nodes.onChange {
+            [health, unsettled, lifecycle, eviction, ranges, waiting, roles, podRanges] key, old, new in
             let hasNewState =
                 old?.unschedulable != new?.unschedulable || Self.conditionStatuses(old) != Self.conditionStatuses(new)
             if hasNewState || old?.uid != new?.uid || old?.taints != new?.taints || old?.labels != new?.labels {
@@ -210,7 +233,11 @@ struct NodeLoops: ControllerArea {
                 let isActive: Bool = lifecycle.isActive
                 unsettled.withLock { if isActive { $0?.insert(key) } else { $0 = nil } }
             }
-            guard let new else { return health.withLock { $0.forget(key) } }
+            guard let new else {
+                // A waiting node can take the pod CIDR of this one.
+                if waiting.withLock({ !$0.isEmpty }) { ranges.enqueue(Self.allNodesKey) }
+                return health.withLock { $0.forget(key) }
+            }
             health.withLock {
                 $0.observe(
                     heartbeat: new.conditions["Ready"]?.heartbeat ?? "", of: key, now: MonotonicClock.milliseconds)
