@@ -21,6 +21,24 @@ import Testing
         ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": .string(name)]]
     }
 
+    @Test func `a quota that did not count a kind refuses it as soon as it does`() async throws {
+        let server = try await TestServer()
+        let client = server.client
+        var made = try await client.create(.resourceQuotas, namespace: "default", Self.quota(["pods": "1"]))
+        try await Self.count(client, made, used: ["pods": "0"])
+        for name in ["a", "b"] { _ = try await client.create(.configMaps, namespace: "default", Self.configMap(name)) }
+        made = try await client.get(.resourceQuotas, namespace: "default", name: "rq")
+        made["spec", "hard"] = ["configmaps": "2"]
+        try await Self.count(client, made, used: ["configmaps": "2"])
+        for name in ["c", "d"] {
+            let refusal = await #expect(throws: StatusError.self) {
+                _ = try await client.create(.configMaps, namespace: "default", Self.configMap(name))
+            }
+            #expect(refusal?.message.contains("exceeded quota: rq") == true)
+        }
+        await server.stop()
+    }
+
     @Test func `of a thousand creates at once exactly as many succeed as the quota allows`() async throws {
         let server = try await TestServer()
         let client = server.client

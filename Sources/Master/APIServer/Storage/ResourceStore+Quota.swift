@@ -12,7 +12,7 @@ extension ResourceStore {
         charge.borrow(for: write.attributes.user) {
             reader(view).get(.pods, namespace: write.attributes.namespace, name: $0)
         }
-        if write.isDryRun { try QuotaLedger.check(charge, view) }
+        if write.isDryRun { try quotas.check(charge, view) }
         return charge
     }
 }

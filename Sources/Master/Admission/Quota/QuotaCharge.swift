@@ -55,12 +55,15 @@ package struct QuotaCharge: Sendable {
         }
     }
 
+    static func limitedNames(of quota: JSON) -> [String] { (quota["status", "hard"]?.sortedMembers ?? []).map(\.key) }
+
+    /// Whether an object of this kind can count towards the limit with this name.
+    func canUse(_ name: String) -> Bool { QuotaUsage.canUse(name, resource) }
+
     /// The quota after this write; nil if the write does not affect it. Throws if the write exceeds it.
     func applied(to quota: JSON) throws(StatusError) -> JSON? {
         let scopes = QuotaScopes(quota["spec"])
-        let names = (quota["status", "hard"]?.sortedMembers ?? []).map(\.key).filter {
-            QuotaUsage.canUse($0, resource)
-        }
+        let names = Self.limitedNames(of: quota).filter(canUse)
         guard !names.isEmpty, scopes.matches(object, resource) else { return nil }
         try requireContainerResources(names, quota)
         let unknown = names.filter { quota["status", "used", $0] == nil }

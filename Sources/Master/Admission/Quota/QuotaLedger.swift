@@ -45,6 +45,7 @@ package final class QuotaLedger: Sendable {
         var waiting: [(after: UInt64, CheckedContinuation<Void, Never>)] = []
     }
     private let chains = Mutex<[String: Chain]>([:])
+    private let limits: QuotaLimits = QuotaLimits()
 
     package init() {}
 
@@ -75,27 +76,28 @@ package final class QuotaLedger: Sendable {
     }
 
     /// Throws if the charge exceeds a quota, given its stored usage. Writes nothing.
-    package static func check(_ charge: QuotaCharge, _ view: KVView) throws(StatusError) {
+    package func check(_ charge: QuotaCharge, _ view: KVView) throws(StatusError) {
         _ = try quotaChanges(charge, view, overriding: [:])
     }
 
     /// Returns the quotas that the charge changes, each with its stored bytes before the write and its serialized
     /// object after it. An entry in `values` is used instead of the quota in the view.
-    private static func quotaChanges(
+    private func quotaChanges(
         _ charge: QuotaCharge, _ view: KVView, overriding values: [Key: Usage]
     ) throws(StatusError) -> [(key: Key, before: [UInt8], after: [UInt8])] {
         var stored: [KeyValue] = []
-        view.forEachStored(range(charge)) { kv in
+        view.forEachStored(Self.range(charge)) { kv in
             stored.append(kv)
             return true
         }
         var changes: [(key: Key, before: [UInt8], after: [UInt8])] = []
         for kv in stored {
             let pending = values[kv.key]
-            guard
-                let quota = StoredObject(pending?.value ?? view.opened(kv).value, revision: kv.modRevision)?.tree(kind),
-                let changed = try charge.applied(to: quota)
-            else { continue }
+            if pending == nil, limits.names(of: kv)?.contains(where: charge.canUse) == false { continue }
+            let value: [UInt8] = pending?.value ?? view.opened(kv).value
+            guard let quota = StoredObject(value, revision: kv.modRevision)?.tree(Self.kind) else { continue }
+            if pending == nil { limits.record(QuotaCharge.limitedNames(of: quota), of: kv) }
+            guard let changed = try charge.applied(to: quota) else { continue }
             changes.append((kv.key, pending?.stored ?? kv.value, StoredObject.encode(changed)))
         }
         return changes
@@ -130,10 +132,10 @@ package final class QuotaLedger: Sendable {
         // Once the local store shows all writes of the chain, its quotas are current again.
         if chain.inFlightCount == 0 && view.revision >= chain.committedRevision { chain.values = [:] }
         let changes: [(key: Key, before: [UInt8], after: [UInt8])]
-        do throws(StatusError) { changes = try Self.quotaChanges(charge, view, overriding: chain.values) } catch {
+        do throws(StatusError) { changes = try quotaChanges(charge, view, overriding: chain.values) } catch {
             // The refusal is final unless only writes in flight cause it, because those may still fail.
             if chain.values.isEmpty { return .refused(error) }
-            do throws(StatusError) { try Self.check(charge, view) } catch { return .refused(error) }
+            do throws(StatusError) { try check(charge, view) } catch { return .refused(error) }
             return chain.inFlightCount == 0 ? .refused(error) : .held
         }
         var (combined, usages) = (txn, [(key: Key, usage: Usage)]())
