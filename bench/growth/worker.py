@@ -3,7 +3,7 @@ from functools import partial
 
 from .client import PATIENCE, Item
 from .row import Change, Crowd, Place, Row, Stage, briefly, reading
-from .samples import NODES, address, crowd_of, node, sample
+from .samples import address, crowd_of, node, sample
 
 LEFT_OUT = {
     **dict.fromkeys(["WorkerNode", "Kubelet", "ProxyNode"], "it runs the agents that have rows of their own"),
@@ -23,6 +23,14 @@ def _pod(number: int, name: str = "", host_port: int | None = None) -> Item:
 def _wait_for_pods(place: Place) -> None:
     path = f"/api/v1/pods?fieldSelector=spec.nodeName%3D{_WORKER},status.phase%3DPending"
     PATIENCE.wait("the pods run", lambda: not place.system.client.read(path)["items"])
+
+
+def _wait_for_silence(place: Place) -> None:
+    """Nodes without a kubelet soon become unready. The writes for that would count as the cost of a row."""
+    def are_judged() -> bool:
+        nodes = place.system.client.read("/api/v1/nodes?labelSelector=topology.kubernetes.io/zone%3Da")["items"]
+        return all(each["spec"].get("taints") and each["status"]["conditions"][0]["status"] != "True" for each in nodes)
+    PATIENCE.wait("the nodes are unready", are_judged)
 
 
 def _start_and_end(place: Place, host_port: int | None = None) -> None:
@@ -50,6 +58,7 @@ def _log(place: Place) -> None:
 
 
 _PODS = Crowd("pods of the worker", lambda number, _: [_pod(number)], size_max=10, wait=_wait_for_pods)
+_NODES = Crowd("silent nodes", lambda number, _: [node(f"g{number}")], is_namespaced=False, wait=_wait_for_silence)
 _SERVICES = Crowd("Services with an endpoint", _service)
 _row = partial(Row, stage=Stage.CLUSTER, has_peer=False)
 _with_host_port: Change = partial(_start_and_end, host_port=18080)
@@ -62,13 +71,13 @@ ROWS: list[Row] = [
     *(_row(f"agent{path}", _PODS, reading(_KUBELET + path), linear="the answer lists each pod", is_namespaced=False,
            is_read=True) for path in ("/pods", "/stats/summary", "/metrics/resource", "/metrics/cadvisor")),
     _row("agent/Service", _SERVICES, briefly(_service), ("ServiceAgent", "OwnServiceAgent")),
-    _row("agent/node", NODES, briefly(lambda number, _: [node(f"g{number}")]), ("NetworkAgent",), is_namespaced=False),
+    _row("agent/node", _NODES, briefly(lambda number, _: [node(f"g{number}")]), ("NetworkAgent",), is_namespaced=False),
     _row("agent/rest-among-pods", _PODS, None, (
         "NodeAgent", "NodeLease", "EvictionLoop", "Housekeeping", "ManifestFolder", "PodResources", "SpareImageKeeper",
         "DevicePlugins", "DriverRegistry", "ContainerdKeeper", "NodeProxyKeeper", "HeapRelease"),
         linear="the worker checks each pod periodically", is_namespaced=False),
     _row("agent/rest-among-Services", _SERVICES, None,
          ("NetworkUpkeep", "TrialAgent", "FirewallAgent", "WorkerFiles", "NameServerWatch"), is_namespaced=False),
-    _row("agent/rest-among-nodes", NODES, None, ("MachineWatch", "MasterList"), is_namespaced=False),
+    _row("agent/rest-among-nodes", _NODES, None, ("MachineWatch", "MasterList"), is_namespaced=False),
     _row("agent/rest-among-volumes", crowd_of("PersistentVolume", is_namespaced=False), None, ("LocalVolumeCleaner",),
          is_namespaced=False)]
