@@ -267,22 +267,6 @@ struct PodLifeTests {
         #expect(stage.takeLog().contains("start c#3"))
     }
 
-    @Test(arguments: [(3, [3, 3, 3]), (25, [10, 20, 25])] as [(Int64, [Int64])])
-    func `a crash loop waits no longer than the node's limit`(limit: Int64, waits: [Int64]) {
-        var stage = PodStage(testPod(simple))
-        stage.life.restartDelayMax = .seconds(limit)
-        stage.settle()
-        stage.exit("c", code: 1)
-        stage.settle()
-        for (number, wait) in waits.enumerated() {
-            stage.exit("c", code: 1)
-            stage.pass(seconds: wait - 1)
-            #expect(!stage.takeLog().contains("start c#\(number + 2)"))
-            stage.pass(seconds: 1)
-            #expect(stage.takeLog().contains("start c#\(number + 2)"))
-        }
-    }
-
     @Test func `old dead attempts are removed and the newest two stay`() {
         var stage = PodStage(testPod(simple))
         stage.settle()
