@@ -34,6 +34,54 @@ import Testing
         #expect(excused.remedies(.replacement, calm: [calm, calm]) == [])
     }
 
+    @Test func `the first write to another's workload can roll it out, and another's rollout does not count`() throws {
+        let (calm, call) = (try Script(), APICall(method: "PATCH", path: Self.web))
+        var (rolled, scaled) = (calm, calm)
+        rolled.log.learn(workload: deployment(4), of: call)
+        rolled.send("PATCH", Self.web, deployment(5, variables: ["c"]))
+        #expect(rolled.remedies(.replacement, calm: [calm, calm]) == ["deployments.apps:@replacements"])
+        scaled.send("PUT", Self.web, deployment(1))
+        scaled.log.learn(workload: deployment(2, variables: ["c"]), of: call)
+        scaled.send("PATCH", Self.web, deployment(3, variables: ["c"], replicas: 3))
+        #expect(scaled.remedies(.replacement, calm: [calm, calm]) == [])
+    }
+
+    @Test(arguments: [1, 1000, 1_000_000_000] as [Int64])
+    func `a number near the present is a time, whatever its field is called`(unit: Int64) throws {
+        var log = RestartLog(try Exemptions([]))
+        log.isFinished = true
+        let (call, now) = (APICall(method: "PUT", path: Script.core + "configmaps/a"), Int64(Timestamp.nowSeconds()))
+        func stamped(_ seconds: Int64) -> JSON {
+            object("a", data: ["at": .int(seconds * unit), "seen": .string("\(seconds * unit)")])
+        }
+        log.record(call, before: stamped(now - 60), after: stamped(now))
+        #expect(log.changes == [])
+        log.record(call, before: stamped(now), after: stamped(1 << 30))
+        #expect(log.changes.map(\.text) == ["a write changed data.at, data.seen"])
+    }
+
+    @Test func `the cause of a lost Lease is its last refused request`() throws {
+        var script = try Script()
+        script.elect()
+        script.send("GET", "/apis/coordination.k8s.io/v1/namespaces/a/leases/b", status: 503)
+        let text = FailureCause.abandonedLock(in: script.log, since: 0)?.text
+        #expect(text?.hasPrefix("read leases.coordination.k8s.io a/b was refused with 503") == true)
+        script.elect()
+        #expect(FailureCause.abandonedLock(in: script.log, since: 0) == nil)
+    }
+
+    @Test func `an operator must repair one object of each resource that it has made`() throws {
+        var script = try Script()
+        for resource in ["secrets", "configmaps"] {
+            for name: JSON in ["a", "b"] { script.send("POST", resource, object(name), status: 201) }
+        }
+        let both = [object("a"), object("b")]
+        let drifts = Drift.choices(in: EndState([.secrets: both, .configMaps: both]), after: script.conduct)
+        #expect(drifts.map(\.description) == ["configmaps a/b", "secrets a/b"])
+        let steps = Drift.steps(drifts, hides: true)
+        #expect(steps.map(\.drift) == drifts + [drifts[0]] && steps.map(\.isHidden) == [false, false, true])
+    }
+
     @Test func `a workload may shrink in more steps, but not by more pods`() throws {
         var calm = try Script()
         calm.send("PUT", Self.web, deployment(1, replicas: 3))
@@ -153,7 +201,9 @@ import Testing
         func state(_ port: Int64, flag: JSON) -> EndState {
             let marks: JSON = ["hash": .string("hash-of-\(port)")]
             return EndState([
-                .configMaps: [object("web", data: ["port": .string("\(port)"), "on": flag])],
+                .configMaps: [
+                    object("web", data: ["port": .string("\(port)"), "on": flag, "url": .string("a:\(port)/")])
+                ],
                 .deployments: [
                     [
                         "metadata": ["name": "web", "namespace": "a", "annotations": marks],
@@ -167,6 +217,6 @@ import Testing
             resources: ["configmaps", "deployments.apps", "pods"], exemptions: try Exemptions([]))
         let found = expected.differences(of: state(7000, flag: false), changed: [])
         #expect(found.map(\.remedy) == ["configmaps:data.on", "configmaps:data.port"])
-        #expect(found.map(\.consequences.count) == [0, 4])
+        #expect(found.map(\.consequences.count) == [0, 5])
     }
 }

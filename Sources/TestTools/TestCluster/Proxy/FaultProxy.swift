@@ -110,7 +110,14 @@ struct FaultProxy: HTTPService {
     ) async throws -> Int {
         // The reply to an eviction does not say which pod has gone.
         let pod: JSON? = arrival.call.isEviction ? try await rival.find(arrival.call) : .none
+        // The user or a chart may have made the workload, so the log cannot know it from earlier replies.
+        var workload: JSON? = ReplacementLog.concerns(arrival.call) ? try await rival.find(arrival.call) : .none
         let answer = try await send(arrival.call, request)
+        if let stored = workload, answer.body.readableBytesView.starts(with: SchemaTable.protobufMagic) {
+            // The two encodings differ in their empty fields.
+            workload = try SchemaTable.standard.decodeProtobuf(try SchemaTable.standard.encodeProtobuf(stored))
+        }
+        if let workload { traffic.with { $0.log.learn(workload: workload, of: arrival.call) } }
         let evicted: JSON? = answer.status < 300 ? pod : .none
         let (object, now) = (evicted ?? Self.object(in: answer.body), traffic.clock.now)
         let number: Int? = traffic.with { state in

@@ -14,6 +14,8 @@ struct FieldReader: Sendable {
     private static let shownCharactersMax: Int = 120
     let nodes: Set<String>
     var masks: Bool = true
+    /// In seconds since 1970.
+    var now: Double = Timestamp.nowSeconds()
 
     /// `default/web`, or `default/web-*` for all objects with that `generateName`.
     static func name(of object: JSON) -> String {
@@ -73,7 +75,14 @@ struct FieldReader: Sendable {
         object.isEmpty && !path.isEmpty && !path.contains("metadata") && path[0] != "status"
     }
 
+    /// Whether a number is a time within a day of now, in seconds, milliseconds, microseconds or nanoseconds.
+    private func isNearNow(_ number: Double?) -> Bool {
+        guard let number else { return false }
+        return [1, 1e3, 1e6, 1e9].contains { (unit: Double) in abs(number / unit - now) < 86_400 }
+    }
+
     private func text(of value: JSON) -> String {
+        if masks, isNearNow(value.double ?? value.string.flatMap { Double($0) }) { return Self.time }
         guard masks, let text = value.string else { return value.text }
         if nodes.contains(text) { return "a node" }
         if IPAddress(text) != nil { return "an address" }

@@ -36,6 +36,21 @@ package struct ReplacementLog: Sendable {
     /// A fault has given a correct operator a reason to replace pods: a node has failed, or its lists show the past.
     package var isExcused: Bool = false
 
+    /// Whether the call can replace the pods of an existing workload.
+    static func concerns(_ call: APICall) -> Bool {
+        rolling.contains(call.resource.groupResource) && [.update, .patch].contains(call.verb)
+            && call.subresource != "status"
+    }
+
+    /// Takes a workload as it is stored before a write, whoever has written it. `object` lacks its exempt fields.
+    mutating func learn(_ object: JSON, generation: Int64) {
+        guard workloads.count + settled.count < Self.objectsMax, let template = object["spec", "template"],
+            workloads[object.uid]?.template?.generation ?? 0 <= generation
+        else { return }
+        workloads[object.uid] = Workload(
+            template: (generation, template.hashValue), replicas: object["spec", "replicas"]?.int)
+    }
+
     /// Records a successful write. `object` is the reply without its exempt fields, and for an eviction the pod.
     mutating func record(_ call: APICall, status: Int, object: JSON, generation: Int64) {
         guard !isExcused, workloads.count + settled.count < Self.objectsMax else { return }

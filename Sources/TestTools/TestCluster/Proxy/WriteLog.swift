@@ -30,6 +30,8 @@ package struct WriteLog: Sendable {
     private(set) var resources: Set<String> = []
     /// The first write after the loss of each Lease.
     private(set) var writesWithoutLock: [ElectionLock: APICall] = [:]
+    /// The last refused request for a Lease, unless that Lease has been written since.
+    private(set) var lockRefusal: (at: Moment, call: APICall, status: Int)?
     /// The exit statuses of the processes that ended without a cause.
     private(set) var suddenExits: [Int32] = []
     /// The user has sent a list that accepts any revision, which an API server may answer with an old one.
@@ -70,6 +72,8 @@ package struct WriteLog: Sendable {
         let isForbidden = status == 403 && (!call.isWrite || object["message"]?.string?.contains("User \"") == true)
         if isForbidden { refusals.forbid(call) }
         if call.isLease, call.isWrite, hasSucceeded { follow(arrival, lock: object, at: now) }
+        if call.isLease, !hasSucceeded { lockRefusal = (now, call, status) }
+        if call.isLease, call.isWrite, hasSucceeded, lockRefusal?.call.object == named.object { lockRefusal = nil }
         if call.isWrite { attempts += 1 }
         if call.isWork { deletions.record(call, status: status, object: object) }
         if call.isWork, hasSucceeded { countReplacements(call, status: status, object: object) }
@@ -94,10 +98,18 @@ package struct WriteLog: Sendable {
         return true
     }
 
+    /// Call it before `record`, with the workload as it was before that write.
+    package mutating func learn(workload: JSON, of call: APICall) {
+        replacements.learn(judged(workload, of: call), generation: workload.generation)
+    }
+
     private mutating func countReplacements(_ call: APICall, status: Int, object: JSON) {
-        let resource = call.resource.groupResource
-        let judged = exemptions.hasEntry(for: resource) ? exemptions.remainder(of: object, in: resource) : object
-        replacements.record(call, status: status, object: judged, generation: object.generation)
+        replacements.record(call, status: status, object: judged(object, of: call), generation: object.generation)
+    }
+
+    private func judged(_ object: JSON, of call: APICall) -> JSON {
+        let resource: String = call.resource.groupResource
+        return exemptions.hasEntry(for: resource) ? exemptions.remainder(of: object, in: resource) : object
     }
 
     private mutating func isChange(_ call: APICall, _ object: JSON) -> Bool {

@@ -160,8 +160,15 @@ struct Round: Sendable {
         else { return }
         finishedLog = log
         var answered: [Drift] = []
-        for drift in drifts ?? Drift.choices(in: state, after: conduct) {
-            try await hideEvents()
+        let hides: Bool = result.planned?.fault.api == .expire
+        let steps: [Drift.Step] = Drift.steps(drifts ?? Drift.choices(in: state, after: conduct), hides: hides)
+        for (index, (drift, isHidden)) in steps.enumerated() {
+            if isHidden {
+                try await hideEvents()
+            } else if index > 0, drift.reaction == .recreation {
+                // The late events of the last deletion would repair this one by chance.
+                _ = try await poll(milliseconds: settings.settleMilliseconds) { [self] in isAtRest(since: 0) }
+            }
             let round = self
             var since: WaitLog.Mark = cluster.traffic.mark
             let isPatient = baseline != nil && !known().contains(RoundResult.signature(.drift, drift.breach))
@@ -178,9 +185,8 @@ struct Round: Sendable {
         drifts = answered
     }
 
-    /// A round of `expire` repeats its fault for each deletion, so that only a new list tells the operator about it.
+    /// Repeats the fault `expire`, so that only a new list tells the operator about the next deletion.
     private func hideEvents() async throws {
-        guard result.planned?.fault.api == .expire else { return }
         try await waitForFaults()
         for await _ in cluster.striker.start(TestFault(.api(.expire, write: nil)), isPlanned: true) { break }
     }
@@ -314,8 +320,11 @@ struct Round: Sendable {
         let writes = WriteComparison(traffic.log.journal, calm: calm, began: result.began)
         let title = calm.isEmpty ? "the writes:" : "the writes (\(WriteComparison.legend)):"
         let struck = result.strikes.first?.began
+        let hasLostLock: Bool = result.breaches[.recovery]?.contains(where: \.isAboutLock) == true
+        let lock: FailureCause? = hasLostLock ? FailureCause.abandonedLock(in: counted, since: struck ?? 0) : nil
         let cause =
-            result.obstacle == nil ? FailureCause.find(in: counted.journal, calm: calm, since: struck ?? 0) : nil
+            result.obstacle == nil
+            ? lock ?? FailureCause.find(in: counted.journal, calm: calm, since: struck ?? 0) : nil
         result.cause = cause?.text
         result.exhibits =
             [RoundResult.Exhibit(title: title, lines: writes.lines, excerpt: writes.excerpt)]
@@ -324,8 +333,11 @@ struct Round: Sendable {
 
     private func output(of index: OutputIndex, since: Moment?) -> RoundResult.Exhibit {
         var exhibit = Self.output(of: index.process)
-        guard let since, case let lines = index.excerpt(since: since), !lines.isEmpty else { return exhibit }
-        exhibit.excerpt = ["(from \(seconds(max(0, since - result.began))) s on)"] + lines
+        // An operator often explains a write just before it sends it.
+        guard let since = since.map({ $0 - 500 }), !exhibit.excerpt.isEmpty else { return exhibit }
+        let (lines, moment) = (index.excerpt(since: since), seconds(max(0, since - result.began)))
+        exhibit.excerpt =
+            lines.isEmpty ? ["(only before \(moment) s)"] + exhibit.excerpt : ["(from \(moment) s on)"] + lines
         return exhibit
     }
 }

@@ -36,8 +36,15 @@ extension Breach {
     private var isGeneratedPod: Bool { object.hasPrefix("pods ") && object.hasSuffix("*") }
     private var mayBeDerived: Bool { isMark || isGeneratedPod }
 
+    /// Whether the second pair of values differs only by the first, as a URL does by its port.
+    private static func explains(_ part: [String], _ whole: [String]) -> Bool {
+        whole[0].replacing(part[0], with: part[1]) == whole[1]
+    }
+
     private func follows(_ cause: Breach) -> Bool {
-        if let values, values == cause.values { return true }
+        if let values, let other = cause.values, Self.explains(values, other) || Self.explains(other, values) {
+            return true
+        }
         if isGeneratedPod, cause.field.hasPrefix("spec."), name.hasPrefix(cause.name + "-") { return true }
         return isMark && object == cause.object && !cause.isMark
     }

@@ -15,6 +15,13 @@ package struct FailureCause: Sendable {
             ?? WriteComparison(journal, calm: calm, began: 0).differences.first { $0.until >= since }
     }
 
+    /// For a round in which no replica renews a Lease: the request after which the operator gave up.
+    package static func abandonedLock(in log: WriteLog, since: Moment) -> FailureCause? {
+        guard let (at, call, status) = log.lockRefusal, at >= since else { return nil }
+        let text: String = "\(call) was refused with \(status), and no write to that Lease succeeded afterwards"
+        return FailureCause(text: text, at: at, until: at)
+    }
+
     private static func abandonedWrite(in journal: Journal, usual: [Journal.Write]?, since: Moment) -> FailureCause? {
         let (lines, writes) = (journal.lines, journal.writes)
         for (index, line) in lines.enumerated() where line.at >= since {

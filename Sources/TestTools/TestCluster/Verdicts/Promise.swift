@@ -31,6 +31,8 @@ package struct Breach: Hashable, Sendable {
     var values: [String]?
     /// The other places in which the same mistake shows.
     package var consequences: [Breach] = []
+
+    var isAboutLock: Bool { remedy?.hasSuffix(Exemptions.Part.leases.rawValue) == true }
 }
 
 package typealias Breaches = [Promise: [Breach]]
