@@ -60,8 +60,8 @@ struct VolumeCommand: ParsableCommand {
         @Option(help: "Take the last copy up to this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at:
             String?
         @Option(help: "Take the last copy from at least this long ago: 2h, 3d.") var ago: TimeLength?
-        @Option(help: "The node for the data. [default: the volume's own if that is ready, else another]") var to:
-            String?
+        @Option(help: "The node for the data. [default: the volume's current node if it is ready, otherwise another]")
+        var to: String?
         @Option(name: .customLong("as"), help: "Create a claim of this name, and leave the present one as it is.")
         var newName: String?
         @OptionGroup var consent: ConsentOptions

@@ -24,8 +24,9 @@ struct ConsentOptions: ParsableArguments {
 
 /// The directories of this machine's services.
 struct MachineOptions: ParsableArguments {
-    @Option(help: "The data directory of this machine. [default: the installed one, or /var/lib/tern]") var dataDir:
-        String?
+    @Option(
+        help: "The data directory of this machine. [default: the one it was installed with, otherwise /var/lib/tern]")
+    var dataDir: String?
     @Option(help: "The directory with the settings of this machine's services. [default: /etc/tern]") var configDir:
         String?
 

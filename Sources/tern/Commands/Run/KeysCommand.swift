@@ -35,7 +35,7 @@ struct KeysCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "replace", abstract: "Make a new key, distribute it to every machine, and sign with it.")
         @Argument(help: "cluster, store, front-proxy or service-accounts.") var key: ClusterKey
-        @Option(help: "How long to wait for nodes after each step: 10m, or seconds.")
+        @Option(help: "How long to wait for nodes after each step, as a time such as 10m or in seconds.")
         var timeout = TimeLength(seconds: 600)
         @OptionGroup(title: ClusterOptions.title) var cluster: ClusterOptions
 

@@ -18,7 +18,7 @@ struct KubeconfigCommand: ReportingCommand {
             """)
     @Option(help: "The user's name. It needs --namespace or --group. [default: \(Administrator.name)]")
     var user: String?
-    @Option(help: "The user's group, which gives the rights.")
+    @Option(help: "The user's group. The user gets the rights that RBAC binds to it.")
     var group: String?
     @Option(help: "Give the user the role edit in this namespace, and enforce Pod Security there.")
     var namespace: String?

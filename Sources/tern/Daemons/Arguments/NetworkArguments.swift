@@ -7,7 +7,7 @@ import MasterSetup
 struct NetworkArguments: ParsableArguments {
     @Option(
         help: """
-            How packets travel between workers: vxlan or host-gw; none: another program (Flannel, Calico, Cilium) \
+            How packets travel between workers: vxlan, host-gw or none. Use none if Flannel, Calico or Cilium \
             connects the pods. Workers that join get the masters' value.
             """)
     var overlay = "vxlan"

@@ -7,7 +7,7 @@ struct TracingArguments: ParsableArguments {
     @Option(help: "An OpenTelemetry collector that gets traces (OTLP over HTTP, protobuf): http://HOST:4318.")
     var tracingEndpoint: String?
     @Option(
-        help: "The share of requests that are traced, from 0 to 1; a client's own traceparent header decides first.")
+        help: "The share of requests that are traced, from 0 to 1. A request's traceparent header overrides it.")
     var tracingSamplingRatio = 1.0
 
     func settings() throws -> TracerSettings? {

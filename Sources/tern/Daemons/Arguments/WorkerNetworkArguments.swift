@@ -11,7 +11,7 @@ struct WorkerNetworkArguments: ParsableArguments {
     var podDns: String?
     @Option(help: "The cluster's DNS domain.")
     var clusterDomain = "cluster.local"
-    @Option(help: "The range of pod addresses, or one of each family, A,B.")
+    @Option(help: "The range of pod addresses. For dual stack, give an IPv4 and an IPv6 range, separated by a comma.")
     var clusterCidr = "10.244.0.0/16"
     @Option(
         help: """
