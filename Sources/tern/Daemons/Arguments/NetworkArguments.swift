@@ -7,8 +7,8 @@ import MasterSetup
 struct NetworkArguments: ParsableArguments {
     @Option(
         help: """
-            How packets travel between workers: vxlan, host-gw or none. Use none if Flannel, Calico or Cilium \
-            connects the pods. Workers that join get the masters' value.
+            How packets travel between workers: vxlan, host-gw or none. Use none if another program, such as \
+            Flannel, Calico or Cilium, connects the pods. Workers that join get the masters' value.
             """)
     var overlay = "vxlan"
     @Flag(
