@@ -22,10 +22,14 @@ final class TermClient: ObjectClient {
     }
     private let base: InProcessClient
     private let beforeList: @Sendable () async -> Void
+    private let afterList: @Sendable (GroupVersionResource) async -> Void
     private let state = Mutex(State())
 
-    init(_ base: InProcessClient, beforeList: @escaping @Sendable () async -> Void = {}) {
-        (self.base, self.beforeList) = (base, beforeList)
+    init(
+        _ base: InProcessClient, beforeList: @escaping @Sendable () async -> Void = {},
+        afterList: @escaping @Sendable (GroupVersionResource) async -> Void = { _ in }
+    ) {
+        (self.base, self.beforeList, self.afterList) = (base, beforeList, afterList)
     }
 
     /// Ends the term. Returns when the writes under way are done: a new leader applies them before it acts.
@@ -91,7 +95,9 @@ final class TermClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError) -> ObjectList {
         await beforeList()
-        return try await base.list(resource, namespace: namespace, options)
+        let list = try await base.list(resource, namespace: namespace, options)
+        await afterList(resource)
+        return list
     }
 
     func watch(

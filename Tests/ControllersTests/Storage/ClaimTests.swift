@@ -5,6 +5,7 @@ import Access
 import Controllers
 import Foundation
 import LocalVolumes
+import Synchronization
 import Testing
 
 private func claim(_ name: String, _ size: String = "1Gi", storageClass: String? = nil, selector: JSON? = nil) -> JSON {
@@ -302,6 +303,32 @@ struct ClaimTests {
             try await used("pods", "0")
             try await client.delete(.configMaps, namespace: "default", name: "a", DeleteOptions())
             try await used("count/configmaps", "1")
+        }
+    }
+
+    @Test func `a new quota counts an object that is created during its first count`() async throws {
+        try await withCluster { cluster in
+            let client = cluster.client
+            let isCreated = Mutex(false)
+            try await cluster.deactivate()
+            let leader = TermClient(
+                client,
+                afterList: { resource in
+                    guard resource == .limitRanges, !isCreated.withLock({ exchange(&$0, with: true) }) else { return }
+                    let late: JSON = [
+                        "apiVersion": "v1", "kind": "LimitRange", "metadata": ["name": "late"], "spec": ["limits": []]
+                    ]
+                    await #expect(throws: Never.self) { _ = try await cluster.make(.limitRanges, late) }
+                })
+            cluster.controllers.activate(client: leader)
+            let hard: JSON = ["count/limitranges": "10"]
+            _ = try await cluster.make(
+                .resourceQuotas,
+                ["apiVersion": "v1", "kind": "ResourceQuota", "metadata": ["name": "q"], "spec": ["hard": hard]])
+            try await cluster.until("the late object counts") {
+                let quota = try await client.get(.resourceQuotas, namespace: "default", name: "q")
+                return quota["status", "used", "count/limitranges"] == "1"
+            }
         }
     }
 }

@@ -8,6 +8,9 @@ struct QuotaLoop: ControllerArea {
     /// The minimum time between two recounts of a quota, so that a burst of deletions causes only one recount.
     private static let pauseMilliseconds: Int64 = 250
     private static let periodMilliseconds: Int64 = 300_000
+    /// The API server charges objects only to the limits in a quota's status. So the count that first writes a limit
+    /// there misses objects that are being created, and is repeated after this time.
+    private static let newLimitMilliseconds: Int64 = 2000
     /// A list of so few pods costs less than the wait for the cache.
     private static let listedPodsMax: Int = 32
     private let caches: Caches
@@ -21,8 +24,8 @@ struct QuotaLoop: ControllerArea {
     /// What one recount of a quota leaves to the next.
     private struct Memory: Sendable {
         var recountedAt: Int64?
-        /// The last recount of all kinds. Until the next one is due, only the pods and what has changed are counted.
-        var complete: (at: Int64, spec: JSON?)?
+        /// The next recount of all kinds. Until it is due, only the pods and what has changed are counted.
+        var complete: (due: Int64, spec: JSON?)?
         /// The resources, as `groupResource`, of which an object was deleted or changed since their last count.
         var changed: Set<String> = []
         /// The quota's `status.used` after the last recount.
@@ -68,7 +71,7 @@ struct QuotaLoop: ControllerArea {
                 .resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
             let now: Int64 = MonotonicClock.milliseconds
             let isComplete: Bool =
-                memory.complete.map { $0.spec != quota["spec"] || now - $0.at >= periodMilliseconds } ?? true
+                memory.complete.map { $0.spec != quota["spec"] || now >= $0.due } ?? true
             var (objects, skipped): ([GroupVersionResource: [JSON]], [GroupVersionResource]) = ([:], [])
             let known: PodCharges? = memory.charges.take()
             for resource in QuotaPlan.resources(quota, served) {
@@ -94,8 +97,13 @@ struct QuotaLoop: ControllerArea {
                 changed.map { [.updateStatus(.resourceQuotas, $0)] } ?? [])
             guard result.failures.isEmpty, leader.mayAct else { return result }
             (memory.changed, memory.used) = ([], (changed ?? quota)["status", "used"])
-            if isComplete { memory.complete = (now, quota["spec"]) }
-            let untilComplete: Int64 = (memory.complete?.at ?? now) + periodMilliseconds - now
+            let countedAt: Int64 = MonotonicClock.milliseconds
+            if let changed, changed["status", "hard"] != quota["status", "hard"] {
+                memory.complete = (countedAt + newLimitMilliseconds, quota["spec"])
+            } else if isComplete {
+                memory.complete = (now + periodMilliseconds, quota["spec"])
+            }
+            let untilComplete: Int64 = max(1, (memory.complete?.due ?? countedAt) - countedAt)
             result.requeueAfter = min(untilComplete, nextRecount(objects[.pods] ?? [], now: seconds))
             return result
         } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
