@@ -11,6 +11,12 @@ extension ClusterTests {
         #expect(!output.contains("it goes on"))
     }
 
+    @Test func `a driver that searches for the kubelet's process finds the worker`() throws {
+        let names = #"for p in /proc/[0-9]*; do tr '\0' '\n' <$p/cmdline | head -n 1; done 2>/dev/null; true"#
+        let programs = try cluster().tern("host", "w1", "--", "sh", "-c", names).split(separator: "\n")
+        #expect(programs.count { $0.split(separator: "/").last == "kubelet" } == 1)
+    }
+
     @Test func `the history has each loss of a node, however short`() async throws {
         let cluster = try cluster()
         func status(_ ready: String) -> String {

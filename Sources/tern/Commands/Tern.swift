@@ -30,6 +30,7 @@ package struct Tern: AsyncParsableCommand {
         do {
             try line.requireKnownCommand()
             try line.requireValues()
+            if line.words.first == WorkerCommand.configuration.commandName { try KubeletName.take() }
             for flag in line.overriddenOptions {
                 printError("warning: \(flag) is given more than once, and only its last value counts")
             }

@@ -24,11 +24,13 @@ package func executablePath() -> String { Files.readLink("/proc/self/exe") ?? "t
 
 /// Replaces this process with another program, and returns only on failure. It unblocks all signals first: the Swift
 /// runtime's threads block them, and the new program would inherit that and ignore SIGTERM and Ctrl-C.
-package func replaceProcess(with arguments: [String]) -> CommandFailure {
+/// With `name`, the new program gets that as its first argument instead of its path.
+package func replaceProcess(with arguments: [String], named name: String? = nil) -> CommandFailure {
     var emptySet = sigset_t()
     sigemptyset(&emptySet)
     pthread_sigmask(SIG_SETMASK, &emptySet, nil)
-    var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
+    var argv: [UnsafeMutablePointer<CChar>?] =
+        ([name ?? arguments[0]] + arguments.dropFirst()).map { strdup($0) } + [nil]
     execvp(arguments[0], &argv)
     return CommandFailure("\(arguments[0]): \(String(cString: strerror(errno)))")
 }

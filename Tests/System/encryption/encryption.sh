@@ -105,7 +105,7 @@ kubectl delete networkpolicy/far pod/friend
 eventually pods_meet far
 
 step "the devices are deleted while the worker is stopped"
-worker=$(on w1 "pgrep -f '^[^ ]*tern worker'")
+worker=$(on w1 "pgrep -f '^[^ ]*tern/kubelet worker'")
 on w1 kill -STOP "$worker"
 on w1 'ip link delete tern.wg; sleep 2; ip link delete tern.1; sleep 2'
 on w1 kill -CONT "$worker"

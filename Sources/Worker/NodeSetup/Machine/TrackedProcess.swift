@@ -29,16 +29,16 @@ package struct TrackedProcess: Sendable {
         } catch { return !error.isShortage }
     }
 
-    /// Whether the process is running with exactly this command line and the current binary. After an upgrade the path
+    /// Whether the process is running with exactly these arguments and the current binary. After an upgrade the path
     /// refers to a different file, so the result is false.
     package func runs(_ command: [String]) -> Bool {
         guard let pid, let path = command.first, let expectedBinary = Files.status(path),
             let runningBinary = Files.status("/proc/\(pid)/exe")
         else { return false }
-        // Each argument ends with a NUL, so the last element is empty and is dropped below.
+        // Each argument ends with a NUL, so the last element is empty. A worker changes its first argument.
         let arguments = Self.text("/proc/\(pid)/cmdline").split(separator: "\0", omittingEmptySubsequences: false)
         return (runningBinary.device, runningBinary.inode) == (expectedBinary.device, expectedBinary.inode)
-            && arguments.dropLast().map(String.init) == command
+            && arguments.dropFirst().dropLast().map(String.init).elementsEqual(command.dropFirst())
     }
 
     /// The start time of a process, in ticks since boot; nil if it has ended.

@@ -38,6 +38,6 @@ package enum ProgramRestart {
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }
         SystemdNotifier.prepareReplacement()
-        throw replaceProcess(with: CommandLine.arguments)
+        throw replaceProcess(with: [KubeletName.program] + CommandLine.arguments.dropFirst())
     }
 }
