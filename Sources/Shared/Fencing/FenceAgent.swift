@@ -60,6 +60,8 @@ package final class FenceAgent: Sendable {
 
     package func allows(_ uid: String) -> Bool { state.withLock { $0.permit.allows(uid, now: Clock.sinceBoot()) } }
 
+    package var hasFreshPermit: Bool { state.withLock { $0.permit.isFresh(at: Clock.sinceBoot()) } }
+
     /// Whether the permit has ended: the worker has lost the masters, and its witnesses have not.
     package var isCutOff: Bool { state.withLock { $0.lease != nil && $0.permit.end <= Clock.sinceBoot() } }
 

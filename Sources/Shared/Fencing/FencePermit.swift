@@ -18,4 +18,7 @@ package struct FencePermit: Sendable, Hashable {
     package var text: String { (["\(end)"] + fenced.sorted()).joined(separator: "\n") }
 
     package func allows(_ uid: String, now: Int64) -> Bool { now < end && !fenced.contains(uid) }
+
+    /// Whether the permit is so recent that a pod's storage cannot have lost its other replicas to a partition yet.
+    package func isFresh(at now: Int64) -> Bool { now + FenceTerms.permit - FenceTerms.pause < end }
 }

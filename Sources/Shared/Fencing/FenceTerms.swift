@@ -13,6 +13,7 @@ package enum FenceTerms {
     static let second: Int64 = 1_000_000_000
     package static let watchdogSeconds: Int32 = Int32(FailoverTimes.Fencing.watchdog / 1000)
     package static let permit: Int64 = FailoverTimes.Fencing.permit * second / 1000
+    static let pause: Int64 = FailoverTimes.Fencing.pause * second / 1000
     static let window: Int64 = FailoverTimes.Fencing.window * second / 1000
     static let wait: Int64 = FailoverTimes.Fencing.wait * second / 1000
     static let contactMax: Int64 = FailoverTimes.Fencing.contactMax * second / 1000

@@ -97,6 +97,9 @@ package struct FailoverTimes: Sendable, Hashable {
         package static let contactMax: Int64 = 6000
         /// A renewal, or a round of vouching, lets the pods run for so long from its start.
         package static let permit: Int64 = 20_000
+        /// Pods with an attached disk pause at this age of the permit. Replicated storage may give up its other replicas
+        /// and go on with the local one alone; Longhorn does that after 8 s.
+        package static let pause: Int64 = 6000
         /// Masters count a permit so long, because clocks differ in speed.
         package static let window: Int64 = permit + 1000
         /// The longest timeout that the watchdog may have.

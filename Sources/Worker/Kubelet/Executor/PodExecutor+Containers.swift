@@ -427,10 +427,14 @@ extension PodExecutor {
         guard let spec = context.spec.containers.first(where: { $0.name == name }), let probe = spec.probe(kind) else {
             return .probed(name: name, id: id, kind: kind, isSuccess: true, message: "")
         }
+        let wasPaused: Bool = fence.mayPause(context.pod)
         let result: ProbeResult = await freezer.probing(context.spec.uid, isFailure: { $0.verdict != .success }) {
             await prober.run(
                 probe.action.expanded(for: spec.json), container: spec.json, id: id, ip: ip,
                 timeoutSeconds: probe.timeoutSeconds)
+        }
+        if result.verdict == .failure, wasPaused || fence.mayPause(context.pod) {
+            return .probeErrored(name: name, id: id, kind: kind, message: "the node has lost the masters")
         }
         probeCounts.count(result.verdict, kind, container: name, context.spec, now: Clock.steady())
         if result.verdict == .unknown {

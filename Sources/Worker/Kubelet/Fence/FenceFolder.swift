@@ -8,6 +8,8 @@ package struct FenceFolder: Sendable {
         case guarding
         /// The kubelet shares it while it mounts volumes or starts containers.
         case starting
+        /// `tern stop` holds it while it ends all containers.
+        case stopping
     }
 
     package let path: String

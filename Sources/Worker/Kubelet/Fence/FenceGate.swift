@@ -51,6 +51,9 @@ package struct FenceGate: Sendable {
                 : "fencing: the masters have not confirmed that the pod is still this node's")
     }
 
+    /// Whether the guard may have paused the pod, so that a failed probe says nothing about it.
+    func mayPause(_ pod: JSON) -> Bool { FenceTerms.applies(to: pod) && agent?.hasFreshPermit == false }
+
     /// Tells a restored cluster when this node runs no fenced pod that it does not know. Runs until it is cancelled.
     package func keepReporting(_ client: any ObjectClient) async {
         await agent?.keepReporting(client) { [folder] in try Files.list(folder.pods) }

@@ -121,10 +121,9 @@ package struct Cgroups: Sendable {
     /// Sends SIGKILL to the processes of a cgroup and its descendants. Returns whether there were any.
     package func killAll(_ group: String) throws(FileError) -> Bool {
         guard exists(group), try hasProcesses(layout.processDirectory(group)) else { return false }
-        // With cgroup v1, a frozen process does not die. A failure to resume it must not save the others.
-        let thawed: Result<Void, FileError> = Result { () throws(FileError) in try thaw(group) }
+        // With cgroup v1, a frozen process dies only when it is resumed. It must not run in between.
         try killTree(layout.processDirectory(group))
-        try thawed.get()
+        try thaw(group)
         return true
     }
 

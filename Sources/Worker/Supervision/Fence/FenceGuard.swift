@@ -3,6 +3,8 @@
 // whatever blocks it resets the machine. The machine is also reset if a pod without a permit has an attached disk, is
 // mounting a volume, or has an NFS server that does not answer. After a pause of a virtual machine, `softdog` fires if
 // the clock went on, whereas an emulated device may not.
+//
+// A pod with an attached disk is paused as soon as its permit is not fresh (decision 0142).
 import API
 import CLinux
 import CRI
@@ -28,6 +30,8 @@ package struct FenceGuard {
     private var watchdog: OpenFile?
     /// The pods without a permit that can write no more.
     private var quiet: Set<String> = []
+    /// The pods that this guard has paused; nil until it has resumed those of an earlier guard.
+    private var paused: Set<String>?
     private var lastTrouble: String?
     private var fedAt: Int64 = Clock.sinceBoot()
 
@@ -94,13 +98,15 @@ package struct FenceGuard {
             try Files.remove("\(folder.pods)/\(uid)")
         }
         let now: Int64 = Clock.sinceBoot()
-        let doomed: [String] = try Files.list(folder.pods).filter { !permit.allows($0, now: now) }
+        let pods: [String] = try Files.list(folder.pods)
+        let doomed: [String] = pods.filter { !permit.allows($0, now: now) }
         quiet.formIntersection(doomed)
         if quiet.count < doomed.count { resetIfOverdue(now) }
         let isStarting: Bool =
             try !holdsGate && quiet.count < doomed.count && folder.lock(.starting, LOCK_EX | LOCK_NB) == nil
         let living: [String] = try doomed.filter(kill)
         quiet.subtract(living)
+        try pauseOrResume(pods, killed: doomed, isFresh: permit.isFresh(at: now))
         if !living.isEmpty { return "killing pods without a permit: \(living.joined(separator: " "))" }
         if isStarting { return "the worker is still starting a pod" }
         for uid in doomed where !quiet.contains(uid) {
@@ -120,24 +126,43 @@ package struct FenceGuard {
         }
     }
 
-    /// Returns whether the pod had processes.
-    private func kill(_ uid: String) throws -> Bool {
-        let groups: [String] = CgroupDriver.allCases.flatMap { driver in
+    private mutating func pauseOrResume(_ pods: [String], killed: [String], isFresh: Bool) throws {
+        let mayRun: Bool = try isFresh || folder.lock(.stopping, LOCK_SH | LOCK_NB) == nil
+        let pausing: Set<String> =
+            mayRun ? [] : Set(try pods.filter { try !killed.contains($0) && obstacle($0) != nil })
+        // This is repeated, because the end of a volume's backup resumes a pod too.
+        for group in pausing.flatMap(groups) where cgroups.exists(group) { try cgroups.freeze(group) }
+        for uid in pods where !pausing.contains(uid) && paused?.contains(uid) != false {
+            for group in groups(of: uid) { try cgroups.thaw(group) }
+            if paused != nil, !killed.contains(uid) { logger.notice("fencing: the pod \(uid) is resumed") }
+        }
+        for uid in pausing.subtracting(paused ?? []) {
+            logger.warning("fencing: the pod \(uid) is paused, because the node may be cut off")
+        }
+        paused = pausing
+    }
+
+    private func groups(of uid: String) -> [String] {
+        CgroupDriver.allCases.flatMap { driver in
             [QualityOfService.guaranteed, .burstable, .bestEffort].map {
                 PodCgroupPaths(driver: driver).path(of: $0, uid: uid)
             }
         }
-        return try !groups.filter(cgroups.killAll).isEmpty
+    }
+
+    /// Returns whether the pod had processes.
+    private func kill(_ uid: String) throws -> Bool { try !groups(of: uid).filter(cgroups.killAll).isEmpty }
+
+    /// Why the pod's volumes can be written after its processes have ended; nil if a sync ends that.
+    private func obstacle(_ uid: String) throws -> String? {
+        let hasRawDisk: Bool = Files.exists("\(folder.kubeletDirectory)/pods/\(uid)/volumeDevices")
+        return try folder.volumes(of: uid).obstacle ?? (hasRawDisk ? "has a raw disk" : nil)
     }
 
     /// The kernel would write a dead pod's cached data when the network returns.
     private func flush(_ uid: String) throws -> String? {
-        let volumes: FencedVolumes = try folder.volumes(of: uid)
-        let hasRawDisk: Bool = Files.exists("\(folder.kubeletDirectory)/pods/\(uid)/volumeDevices")
-        if let obstacle = volumes.obstacle ?? (hasRawDisk ? "has a raw disk" : nil) {
-            return "the pod \(uid) \(obstacle), which only a reset releases"
-        }
-        for path in volumes.remote {
+        if let obstacle = try obstacle(uid) { return "the pod \(uid) \(obstacle), which only a reset releases" }
+        for path in try folder.volumes(of: uid).remote {
             // The owner may not pass the directories above.
             let pinned: OpenFile = OpenFile(open(path, OpenFile.pathOnly | O_CLOEXEC), path)
             defer { withExtendedLifetime(pinned) {} }

@@ -29,6 +29,9 @@ package struct NodeFence: Sendable {
     /// Asks the guard to stop the fenced pods and to disarm the watchdog. Returns whether it has ended.
     package static func dismissGuard() -> Bool { endGuard(SIGTERM) }
 
+    /// While the result lives, the guard pauses no pod, so that all can end in order.
+    package static func beginStop() throws -> OpenFile? { try FenceFolder().lock(.stopping, LOCK_EX) }
+
     package static var hasPods: Bool { !Files.names(in: FenceFolder().pods).isEmpty }
 
     /// Tells the guard that all pods were stopped and unmounted without the worker.

@@ -38,6 +38,8 @@ extension MachineServices {
         // The permit of fenced pods ends 20 s after the worker.
         let seconds: Int = NodeFence.hasPods ? min(graceSeconds, 10) : graceSeconds
         if seconds < graceSeconds { printLine("containers get only \(seconds) s, because fenced pods run here") }
+        let stop: OpenFile? = NodeFence.hasPods ? try NodeFence.beginStop() : nil
+        defer { withExtendedLifetime(stop) {} }
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
             graceSeconds: seconds)
         if failures.isEmpty { try NodeFence.releasePods() }
