@@ -1,6 +1,7 @@
 // The machine's shutdown waits for the node's pods: messages of D-Bus, the order of the pods, and the whole of it on a
 // real message bus with a login manager of the tests' own.
 import API
+import CRI
 import Glibc
 import Health
 import Kubelet
@@ -115,6 +116,19 @@ struct ShutdownPlanTests {
         #expect(stage.log.first == "prepare" && stage.log.last == "start c#1", "\(stage.log)")
         stage.exit("c", code: 0)
         #expect(stage.status["phase"] == "Succeeded")
+    }
+
+    @Test func `a paused container does not show as terminated while its next run is created`() {
+        var stage = PodStage(testPod(["restartPolicy": "Never", "containers": [["name": "c", "image": "img"]]]))
+        stage.settle()
+        stage.exit("c", code: 0, tells: false)
+        var next = stage.containers[0]
+        (next.status.id, next.status.attempt, next.status.state) = ("c2", 1, .created)
+        next.status.createdAt += 1
+        stage.containers[0].isInterrupted = true
+        stage.containers.append(next)
+        stage.observe()
+        #expect(stage.status["containerStatuses"]?.elements.first?["state", "waiting"] != nil, "\(stage.status)")
     }
 
     @Test(arguments: [(0, 0), (-1, 0), (10, 11), (10, -1)]) func `other times are no plan`(all: Int64, last: Int64) {
