@@ -22,6 +22,8 @@ VARIANTS = {
     # `test-long` and `test-install` run these two.
     "model": [],
     "install": [],
+    # It needs a user's own cluster and storage driver.
+    "storage": [],
     "tutorial": ["", "PAGE=operate/ingress.md"],
     "test-install": [
         "", "WHAT=survival", "WHAT=volumes", "WHAT=fencing", "WHAT=fleet", "WHAT=reboot", "WHAT=routine", "WHAT=rented",
