@@ -67,7 +67,7 @@ const tests = {
     assert.equal(headline(withMasters({ failure: "x" })), "bad: No master answers");
     assert.equal(headline(withMasters({ value: undefined, failure: "x" })), "bad: No master answers");
     assert.equal(headline(withMasters({ at: now - 9000 })), "bad: No recent answer from the masters");
-    assert.equal(headline(cluster({ health: undefined })), "unknown: This master gives no verdict");
+    assert.equal(headline(cluster({ health: undefined })), "unknown: This master reports no health status");
   },
   "a fault in the picture is in the headline before the verdict counts it"() {
     assert.equal(headline(cluster({ dead: ["m2"] })), "busy: m2 does not answer");
@@ -193,7 +193,7 @@ const tests = {
     ]);
     const alone = cluster();
     for (const name of ["m2", "m3"]) statusOf(alone, name).trials.pop();
-    assert.equal(costs(alone)[0], "m1: No other master can take the shared address");
+    assert.equal(costs(alone)[0], "m1: No other master can take the virtual IP");
   },
   "data is as old as its source or as the master's copy, whichever is older"() {
     const note = (from, state = cluster()) => survival.ageNote(from, state, now);
@@ -203,7 +203,7 @@ const tests = {
     assert.equal(note({ failure: "forbidden" }), "This cannot be read: forbidden");
     assert.equal(note({ value: [], at: now - 30000, failure: "gone" }), "This is 30s old: gone");
     const lone = cluster({ copyAgeSeconds: 40 });
-    assert.equal(note(followed, lone), "This is 40s old or more: no majority confirms what m3 knows.");
+    assert.equal(note(followed, lone), "This is 40s old or more: no quorum confirms what m3 knows.");
     assert.equal(picture(lone)[3], "w1 unknown unknown");
     assert.notEqual(survival.connection(lone, now).text, "live");
     assert.equal(

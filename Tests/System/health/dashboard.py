@@ -146,11 +146,11 @@ def outages(cluster: Cluster, browser: Browser, save: Callable[[str], None]) -> 
     with killed(cluster, *MASTERS[:2]):
         browser.expect("The cluster is failing")
         browser.call("Page.reload")
-        browser.expect("no majority confirms what m3 knows")
+        browser.expect("no quorum confirms what m3 knows")
         save("no-majority")
         browser.open("pods")
         browser.expect("client")
-        browser.expect("no majority confirms what m3 knows")
+        browser.expect("no quorum confirms what m3 knows")
         save("no-majority-pods")
         browser.open("overview")
     browser.expect("All is well")

@@ -138,7 +138,7 @@ function showMembers({ members, links, address }) {
   const cuts = links.filter((one) => one.tone === "bad").map((one) => one.words);
   const faults = [...(cuts.length > 2 ? [`${cuts.length} links are faulty`] : cuts), address?.fault].filter(Boolean);
   setText(byId("ring-faults"), faults.join(" · "));
-  setText(byId("shared-address"), address ? `shared address ${address.address}` : "no shared address");
+  setText(byId("shared-address"), address ? `virtual IP ${address.address}` : "no virtual IP");
 }
 
 function showWorkers(workers, note) {

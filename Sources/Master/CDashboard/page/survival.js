@@ -33,7 +33,7 @@ export function ageNote(source, state, now, pause = 0, subject = "This") {
   const copyAt = answer ? heardAt - (answer.copyAgeSeconds ?? 0) * 1000 : now;
   const old = `${subject} is ${age(Math.min(ownAt, copyAt), now)} old`;
   if (answer && ignorance(state, now)) return `${old}, because no master answers.`;
-  if (now - copyAt >= ageMax) return `${old} or more: no majority confirms what ${answer.answeredBy} knows.`;
+  if (now - copyAt >= ageMax) return `${old} or more: no quorum confirms what ${answer.answeredBy} knows.`;
   if (now - ownAt < ageMax + pause) return "";
   return source.failure ? `${old}: ${source.failure}` : `${old}.`;
 }
@@ -291,9 +291,9 @@ export function headline(state, view, troubledPods, now) {
   const { verdict } = view.answer.health ?? {};
   const seen =
     view.doubts.slice(0, 3).join(". ") + (view.doubts.length > 3 ? `, and ${view.doubts.length - 3} more` : "");
-  const waits = `The verdict is still “${verdict}”, because a fault counts only after some seconds.`;
+  const waits = `The health status is still “${verdict}”, because a fault counts only after some seconds.`;
   if (verdict === "failing") return { tone: "bad", text: "The cluster is failing", detail: "" };
-  if (!verdict) return { tone: "unknown", text: "This master gives no verdict", detail: seen };
+  if (!verdict) return { tone: "unknown", text: "This master reports no health status", detail: seen };
   if (!view.leader) return { tone: "busy", text: "No master leads", detail: seen ? `${seen}. ${waits}` : waits };
   if (verdict !== "ok") return { tone: "busy", text: "The cluster is at risk", detail: seen && `Also seen: ${seen}.` };
   if (seen) return { tone: "busy", text: view.doubts[0], detail: view.doubts.length > 1 ? `${seen}. ${waits}` : waits };
@@ -372,7 +372,7 @@ function controlPlaneCosts(one, view) {
   if (majority.needs.includes(one.member?.name)) return [{ tone: "bad", text: "Writes stop, and no pod is replaced" }];
   const canTake = (other) => other !== one && trial(other.member.status, "sharedAddress", view.address.address)?.passed;
   return one.holdsAddress && !view.members.some(canTake)
-    ? [{ tone: "bad", text: "No other master can take the shared address" }]
+    ? [{ tone: "bad", text: "No other master can take the virtual IP" }]
     : [];
 }
 
