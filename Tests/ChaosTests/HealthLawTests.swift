@@ -71,7 +71,7 @@ import Testing
             play(fails: 10..<40) { all((12..<45).contains($0) ? finding : nil) }
         }
         #expect(found("network w2,w1") == [])
-        #expect(found("node-down w10").first?.hasSuffix("no verdict names w1") == true)
+        #expect(found("node-down w10").first?.hasSuffix("no health status names w1") == true)
     }
 
     @Test func `masters that are all dead owe no verdict`() {
@@ -84,7 +84,7 @@ import Testing
         func found(_ fault: String, warnedAt: Int) -> [String] {
             play(fault, on: "m1", probe: .api, fails: 10..<40) { all((warnedAt..<45).contains($0) ? "link m1" : nil) }
         }
-        let broken = "the verdict: it was ok, but writes stopped when m1 died"
+        let broken = "the health status: it was ok, but writes stopped when m1 died"
         #expect(found("kill@leader", warnedAt: 11) == [broken] && found("power@m1", warnedAt: 11) == [broken])
         #expect(!found("kill@leader", warnedAt: 9).contains(broken))
         #expect(found("kill@leader+loss@all", warnedAt: 11) == [])
@@ -101,7 +101,9 @@ import Testing
 
     @Test func `a master without a fault may miss two rounds, but not three`() {
         #expect(play(nil) { (50..<52).contains($0) ? [:] : all(nil) } == [])
-        #expect(play(nil) { (50..<53).contains($0) ? [:] : all(nil) } == ["m1: without a fault it gives no verdict"])
+        #expect(
+            play(nil) { (50..<53).contains($0) ? [:] : all(nil) } == ["m1: without a fault it reports no health status"]
+        )
     }
 
     @Test func `a run without a round or a working probe fails`() {

@@ -38,7 +38,7 @@ struct SurvivalTests {
         #expect(cluster.run("kubectl --as someone create --raw /tern/machine/kill -f /dev/null").contains("Forbidden"))
         let output = cluster.tern(1, drill + " --yes --report \(page)")
         #expect(Shell.succeeds("grep -q 'The drill passed: 7 of 7 steps' \(page)"))
-        #expect(output.contains("7 struck") && output.hasSuffix("The drill passed.\n"), "\(output)")
+        #expect(output.contains("7 injected") && output.hasSuffix("The drill passed.\n"), "\(output)")
         #expect((1...3).map(cluster.log).joined().ranges(of: "master started").count == 7)
         let refused = cluster.tern(1, drill + " --yes --faults slow-disk")
         #expect(refused.contains("needs a development cluster with namespaces"), "\(refused)")

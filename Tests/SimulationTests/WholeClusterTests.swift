@@ -24,20 +24,20 @@ import Testing
     @Test func `every law holds in many seeds`() {
         let count = TestSupport.seeds(ofLongRun: 50)
         for output in Self.simulate(each: [1, 51, 101, 151].map { "--seed \($0) --count \(count)" }) {
-            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+            #expect(output.hasPrefix("every invariant held in \(count) runs"), "\(output)")
         }
     }
 
     @Test func `fenced pods move, outlast the masters, and never run twice`() {
         let count = TestSupport.seeds(ofLongRun: 100)
         let output = Self.simulate("--fencing --count \(count)")
-        #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+        #expect(output.hasPrefix("every invariant held in \(count) runs"), "\(output)")
     }
 
     @Test func `generated workloads keep their pods and data through outages of every length`() {
         let count = TestSupport.seeds(ofLongRun: 100)
         for output in Self.simulate(each: [1, 101].map { "--data --seed \($0) --count \(count)" }) {
-            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+            #expect(output.hasPrefix("every invariant held in \(count) runs"), "\(output)")
         }
     }
 
@@ -45,7 +45,7 @@ import Testing
         let count = TestSupport.seeds(ofLongRun: 20)
         let setups = ["--restores", "--restores --fencing", "--leases"]
         for output in Self.simulate(each: setups.map { "\($0) --count \(count)" }) {
-            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+            #expect(output.hasPrefix("every invariant held in \(count) runs"), "\(output)")
         }
     }
 
@@ -87,7 +87,7 @@ import Testing
         try #require(parts.count == 2)
         var output = Self.searches[try #require(Self.mistakes.firstIndex(of: line))]
         if !output.contains(parts[1]) { output = Self.simulate(Self.search(line, count: 400)) }
-        #expect(output.contains("breaks the law '\(parts[1])'"), "\(output)")
+        #expect(output.contains("breaks the invariant '\(parts[1])'"), "\(output)")
     }
 
     @Test func `a violation is shortened and told, and the printed command replays it`() throws {

@@ -15,9 +15,9 @@ struct Chaos: AsyncParsableCommand {
 
     @Option(help: "How many faults, unless --minutes or --hours is given.")
     var count = 10
-    @Option(help: "Strike faults for so many minutes.")
+    @Option(help: "Inject faults for so many minutes.")
     var minutes: Double?
-    @Option(help: "Strike faults for so many hours.")
+    @Option(help: "Inject faults for so many hours.")
     var hours: Double?
     @Option(parsing: .upToNextOption, help: "Faults, in turn; 'all' for every kind on every role in random order.")
     var faults = ["kill"]

@@ -25,14 +25,14 @@ package enum FaultCatalog {
         }
     }
 
-    package static let headings: [String] = ["FAULT", "STRIKES", "LENGTH", "EFFECT"]
+    package static let headings: [String] = ["FAULT", "TARGETS", "LENGTH", "EFFECT"]
 
     package static let legend: String = """
-        A fault is NAME[@TARGET][:LENGTH]; the first column has the default target. '+' joins faults that strike
-        together, and commas separate those that strike in turn: kill@worker+delay@all,slow-disk:30s
+        A fault is NAME[@TARGET][:LENGTH]; the first column has the default target. '+' joins faults that are injected
+        together, and commas separate those that are injected in turn: kill@worker+delay@all,slow-disk:30s
         Targets: a host's name; leader, follower, master or worker for one host; masters, workers or all for several
         at once; each-master, each-worker or each for one after the other. A fault of the API takes a write's number.
-        'isolate' strikes masters only with namespaces. On installed machines, 'kill' and 'pause' strike only Tern's
+        'isolate' works on masters only with namespaces. On installed machines, 'kill' and 'pause' affect only Tern's
         program, which starts again at once after 'kill', and no fault lasts longer than 1m.
         """
 
@@ -67,6 +67,6 @@ package enum FaultCatalog {
             case .chaos: places.contains(.namespaces) ? nil : "in 'chaos', a program of Tern's source tree"
             }
         }
-        return "These strike \(phrases.joined(separator: ", ")):"
+        return "These can be injected \(phrases.joined(separator: ", ")):"
     }
 }

@@ -117,11 +117,11 @@ package struct FaultGroup: Hashable, Sendable, CustomStringConvertible {
         _ word: Substring, _ hosts: FaultHosts, _ milliseconds: Int?
     ) throws(FaultRefusal) -> [FaultGroup] {
         let texts = word.split(separator: "+", omittingEmptySubsequences: false)
-        guard texts.count <= partsMax else { throw FaultRefusal("at most \(partsMax) faults strike together") }
+        guard texts.count <= partsMax else { throw FaultRefusal("at most \(partsMax) faults can be injected together") }
         var turns: [[TimedFault]] = []
         for text in texts { turns.append(try faults(text, hosts, milliseconds)) }
         guard turns.count(where: { $0.count > 1 }) <= 1 else {
-            throw FaultRefusal("only one fault of '\(word)' can strike its hosts in turn")
+            throw FaultRefusal("only one fault of '\(word)' can be injected into its hosts in turn")
         }
         guard turns.count(where: { $0[0].choice?.kind.usesWire == true }) <= 1 else {
             throw FaultRefusal("'\(word)' can have only one of loss, delay and far")

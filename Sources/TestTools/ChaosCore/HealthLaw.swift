@@ -85,7 +85,7 @@ package struct HealthLaw: Sendable {
             let strike = strikes.last, strike.ended == nil, faultAfterOK == strikes.count - 1,
             Self.killsOneMaster(strike)
         {
-            findings.add(began, "the verdict", "it was ok, but writes stopped when \(strike.hosts[0]) died")
+            findings.add(began, "the health status", "it was ok, but writes stopped when \(strike.hosts[0]) died")
             outage.hasStoppedWrites = true
         }
         outages[probe] = outage
@@ -113,7 +113,7 @@ package struct HealthLaw: Sendable {
 
     /// A run passes only if it has asked, and each probe has worked at some time.
     package mutating func end(probes: [Probe], at now: Moment) {
-        if rounds == 0 { findings.add(now, "the verdict", "no master was asked in the whole run") }
+        if rounds == 0 { findings.add(now, "the health status", "no master was asked in the whole run") }
         for probe in probes where !succeeded.contains(probe) {
             findings.add(now, probe.description, "none succeeded in the whole run")
         }
@@ -126,7 +126,7 @@ package struct HealthLaw: Sendable {
         let hosts: [String] = Set(causes.flatMap(\.hosts)).sorted()
         if answers.isEmpty || hosts.isEmpty { return nil }
         let isNamed: Bool = answers.values.contains { answer in hosts.contains { answer.names($0) } }
-        return isNamed ? nil : "no verdict names \(hosts.joined(separator: " or "))"
+        return isNamed ? nil : "no health status names \(hosts.joined(separator: " or "))"
     }
 
     private mutating func judgeCalm(_ answers: [String: Answer], asked: Moment, _ strikes: [Strike]) {
@@ -137,7 +137,7 @@ package struct HealthLaw: Sendable {
             if let answer = answers[master], !answer.isOK {
                 findings.add(asked, master, "without a fault it finds: \(answer.findings.joined(separator: "; "))")
             } else if silentRounds[master, default: 0] > Self.silentRoundsMax {
-                findings.add(asked, master, "without a fault it gives no verdict")
+                findings.add(asked, master, "without a fault it reports no health status")
             } else {
                 continue
             }

@@ -56,7 +56,7 @@ package final class AddressClient: Sendable {
             try await Task.sleep(for: .milliseconds(100))
         }
         throw DrillError(
-            "no master answers at the shared address \(address): \(state.withLock { $0.failure }); "
+            "no master answers at the virtual IP \(address): \(state.withLock { $0.failure }); "
                 + "on each master: journalctl -u tern-address")
     }
 

@@ -117,7 +117,8 @@ package struct DrillPlan: Sendable {
         }
         return "The drill will, one after the other\(repeats > 1 ? " and \(repeats) times" : ""):"
             + round.map { "\n  \($0.line)" }.joined()
-            + (movesPods ? "\nThe pods of a struck worker move to other nodes, and its fenced pods stop." : "")
+            + (movesPods
+                ? "\nThe pods of a worker with an injected fault move to other nodes, and its fenced pods stop." : "")
     }
 
     private static func step(_ title: String, _ choice: FaultChoice, _ milliseconds: Int? = nil) -> Step {
@@ -165,7 +166,7 @@ package struct DrillPlan: Sendable {
         // The drill renews its turn and its objects through the API.
         let stop = step.stopMilliseconds(on: known.place(group.choices, turn: 0), masters: hosts.masters)
         guard stop <= FaultPlace.timerMillisecondsMax else {
-            throw FaultRefusal("\(group) leaves no majority of the masters, so it may last at most 1m")
+            throw FaultRefusal("\(group) leaves the masters without a quorum, so it may last at most 1m")
         }
         return step
     }
@@ -175,8 +176,8 @@ package struct DrillPlan: Sendable {
         let onMasters = choices.count { $0.touchesMasters || !sharing.isDisjoint(with: hosts.candidates(of: $0)) }
         guard onMasters <= 1, !choices.contains(where: \.role.isPlural) else {
             throw FaultRefusal(
-                "\(group) could stop the cluster: on installed machines a step strikes at most one master's machine, "
-                    + "and not all workers; 'each-master' and 'each-worker' strike them in turn")
+                "\(group) could stop the cluster: on installed machines a step affects at most one master's machine, "
+                    + "and not all workers; 'each-master' and 'each-worker' inject the fault into them in turn")
         }
         let onWorkers = choices.count { $0.touchesWorkers && $0.kind.stopsHost }
         guard onWorkers == 0 || onWorkers < hosts.workers.count else {

@@ -37,7 +37,7 @@ package struct DrillReport: Sendable {
         let checks: [String] = record.checks.flatMap { check in
             ["\(check.name): \(check.summary)"] + Self.reasons(check).map { "  FAILED: \($0)" }
         }
-        let untested: [String] = subject.sharedAddress == nil ? ["shared address: none is set, so none was tested"] : []
+        let untested: [String] = subject.sharedAddress == nil ? ["virtual IP: none is set, so none was tested"] : []
         let compared: [String] = comparison.map { $0.lines + [""] } ?? []
         return ([""] + compared + checks + untested + ["\(verdict)."]).joined(separator: "\n")
     }
@@ -96,7 +96,7 @@ package struct DrillReport: Sendable {
         let facts: [(name: String, value: String)] = [
             ("masters", subject.masters.map { "\($0.name) (\($0.host))" }.joined(separator: ", ")),
             ("hash of the CA", subject.authority), ("version", subject.versions.joined(separator: ", ")),
-            ("shared address", subject.sharedAddress ?? "none")
+            ("virtual IP", subject.sharedAddress ?? "none")
         ]
         let passed: Int = steps.count { $0.faults.isEmpty }
         let headings: [String] = DrillStep.headings(

@@ -137,7 +137,7 @@ package final class DrillRun {
             findings.add(journal.now, "the writes cannot be checked", "\(error)")
         }
         let summary: String =
-            "\(steps.count) struck, "
+            "\(steps.count) injected, "
             + (requests.isEmpty ? "and no worker tested a Service" : "while the Service answered \(answered) requests")
         var record = RunRecord(
             command: command, date: Timestamp.text(journal.startSeconds), length: journal.now,

@@ -41,17 +41,17 @@ package struct DrillStep: Sendable {
         }
         guard let address else { return faults }
         if address.pause ?? .max > pauseMax {
-            faults.append("the shared address did not answer for more than \(pauseMax) ms")
+            faults.append("the virtual IP did not answer for more than \(pauseMax) ms")
         }
         if address.mustMove, address.holders.isSubset(of: strike.hosts) {
-            faults.append("no other master took the shared address; on each of them: systemctl status tern-address")
+            faults.append("no other master took the virtual IP; on each of them: systemctl status tern-address")
         }
         return faults
     }
 
     static func headings(hasAddress: Bool, hasProbes: Bool) -> [String] {
         ["FAULT", "WRITES PAUSED", "FAILED: API", "SERVICE", "LOST OR DOUBLED"] + (hasAddress ? ["ADDRESS PAUSED"] : [])
-            + (hasProbes ? ["YOUR OUTAGE"] : []) + ["VERDICT"]
+            + (hasProbes ? ["YOUR OUTAGE"] : []) + ["RESULT"]
     }
 
     var cells: [String] {

@@ -46,7 +46,7 @@ package struct HeldFaults: Sendable {
     /// If one cannot begin, the others are healed.
     package func striking(_ parts: [TimedFault], on hosts: [[String]], seed: UInt64) async throws -> HeldFaults {
         let orders: [[Order]] = zip(parts, hosts).map { part, hosts in
-            guard let choice = part.choice else { preconditionFailure("\(part) strikes no host") }
+            guard let choice = part.choice else { preconditionFailure("\(part) targets no host") }
             return hosts.map { host in
                 let fault = TimedFault(.host(choice.narrowed(to: host)), milliseconds: part.chosenMilliseconds)
                 return ("\(fault)", ["\(fault)", "--seed", "\(seed)"], part.chosenMilliseconds != nil)

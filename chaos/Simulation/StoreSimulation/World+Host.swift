@@ -223,7 +223,7 @@ extension World {
     }
 
     private mutating func note(_ alarm: StateAlarm, at position: Int) {
-        guard case .diverged = alarm else { return fail("host \(hosts[position].id): no majority agrees on a state") }
+        guard case .diverged = alarm else { return fail("host \(hosts[position].id): no quorum agrees on a state") }
         report.count(.quarantinedStates)
     }
 

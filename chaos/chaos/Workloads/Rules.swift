@@ -86,7 +86,7 @@ final class Rules: Workload {
         let now = site.journal.now
         return checker.withLock { checker in
             checker.end(at: now)
-            let summary = "\(checker.judged) requests after a change, \(checker.unknown) more without a verdict"
+            let summary = "\(checker.judged) requests after a change, \(checker.unknown) more without a result"
             return [Check(name: Self.name, summary: summary, findings: checker.findings)]
         }
     }

@@ -91,7 +91,7 @@ final class Verdicts: Workload {
         let now: Moment = journal.now
         return state.withLock { state in
             state.law.end(probes: [.api] + state.applications.map { .application(node: $0.node) }, at: now)
-            let summary: String = "\(state.law.rounds) rounds of verdicts, \(state.law.longOutages) long outages"
+            let summary: String = "\(state.law.rounds) rounds of health checks, \(state.law.longOutages) long outages"
             return [Check(name: Self.name, summary: summary, findings: state.law.findings)]
         }
     }

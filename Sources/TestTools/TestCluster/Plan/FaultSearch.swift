@@ -81,7 +81,7 @@ package struct FaultSearch: Sendable {
 
     /// Says how far a test has come whose faults have struck in these rounds.
     package func coverage(of struck: [PlannedFault]) -> [String] {
-        let all = "\(struck.count) of \(rounds.count) possible rounds have struck; "
+        let all = "\(struck.count) of \(rounds.count) possible rounds have injected their fault; "
         let lines: [String] = faults.compactMap { fault in
             guard case .api(let kind, nil) = fault.kind, kind.dependsOnWrite, !kinds.isEmpty else { return nil }
             let writes = struck.filter { $0.fault == fault.beginning(at: $0.write) }.map(\.write)

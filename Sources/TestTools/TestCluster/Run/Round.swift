@@ -142,7 +142,7 @@ struct Round: Sendable {
     private func requirePromptMasters(since start: WaitLog.Mark) throws {
         guard let lost = cluster.traffic.with({ $0.waits.starvation(since: start, at: now) }) else { return }
         throw TestObstacle(
-            "the round has no verdict, because the operator waited \(seconds(lost)) of the last "
+            "the round has no result, because the operator waited \(seconds(lost)) of the last "
                 + "\(seconds(now - start.at)) s for answers. The machine is too busy, or a webhook is slow")
     }
 

@@ -71,10 +71,10 @@ struct RoundResult: Sendable {
         breaches[promise] = Array(found.prefix(Breach.findingsMax))
     }
 
-    static let headings: [String] = ["ROUND", "WRITES", "RESTARTS", "TIME", "VERDICT"]
+    static let headings: [String] = ["ROUND", "WRITES", "RESTARTS", "TIME", "RESULT"]
 
     var cells: [String] {
-        let verdict = hasFailed ? "FAILED" : hasMissed ? "skipped, because the fault found nothing to strike" : "passed"
+        let verdict = hasFailed ? "FAILED" : hasMissed ? "skipped, because the fault found no target" : "passed"
         return [name, "\(writes)", "\(exits)", "\(seconds(milliseconds)) s", verdict]
     }
 }

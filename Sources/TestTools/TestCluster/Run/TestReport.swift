@@ -89,11 +89,11 @@ package struct TestReport: Sendable {
             var item = JUnitReport.Case(
                 name: round.name, milliseconds: round.milliseconds, failures: round.explanation,
                 output: details(of: round, \.lines).joined(separator: "\n"))
-            if !round.hasFailed, round.hasMissed { item.skipReason = "the fault found nothing to strike" }
+            if !round.hasFailed, round.hasMissed { item.skipReason = "the fault found no target" }
             return item
         }
         if search != nil || !untested.isEmpty {
-            let failures = untested.map { "\($0) found nothing to strike" }
+            let failures = untested.map { "\($0) found no target" }
             cases.append(
                 JUnitReport.Case(name: "coverage", failures: failures, output: coverage.joined(separator: "\n")))
         }
@@ -127,7 +127,7 @@ package struct TestReport: Sendable {
     private var checks: [Check] {
         var (own, idle) = (Findings(), Findings())
         for round in rounds { if let obstacle = round.obstacle { own.add(round.began, round.name, obstacle) } }
-        for fault in untested { idle.add(length, "\(fault)", "it found nothing to strike") }
+        for fault in untested { idle.add(length, "\(fault)", "it found no target") }
         let promises: [Check] = Promise.allCases.compactMap { promise in
             let judged = rounds.filter { $0.breaches[promise] != nil }
             guard !judged.isEmpty else { return nil }
@@ -142,7 +142,8 @@ package struct TestReport: Sendable {
             let summary = "\(broken == 0 ? "held in all" : "broken in \(broken) of") \(judged.count) rounds"
             return Check(name: promise.rawValue, summary: summary, findings: findings)
         }
-        return promises + (idle.isEmpty ? [] : [Check(name: "each fault strikes", summary: "broken", findings: idle)])
+        return promises
+            + (idle.isEmpty ? [] : [Check(name: "each fault is injected", summary: "broken", findings: idle)])
             + [Check(name: "Tern works", summary: "its masters start and recover", findings: own)]
     }
 }

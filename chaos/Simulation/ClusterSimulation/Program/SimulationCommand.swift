@@ -22,16 +22,17 @@ struct SimulationCommand: ParsableCommand {
     var restores: Bool = false
     @Flag(help: "Let the kubelets renew their Leases instead of sending heartbeats.")
     var leases: Bool = false
-    @Flag(help: "Play outages of up to 6 minutes against generated workloads, and check the laws about their data.")
+    @Flag(
+        help: "Play outages of up to 6 minutes against generated workloads, and check the invariants about their data.")
     var data: Bool = false
 
-    @Option(help: "Tell the story of the run even if no law is broken, with this many lines of writes.")
+    @Option(help: "Tell the story of the run even if no invariant is broken, with this many lines of writes.")
     var story: Int?
-    @Flag(help: "Name every seed that breaks a law, without shortening it.")
+    @Flag(help: "Name every seed that breaks an invariant, without shortening it.")
     var keepGoing = false
-    @Flag(help: "Name the first seed that breaks a law, without shortening it.")
+    @Flag(help: "Name the first seed that breaks an invariant, without shortening it.")
     var brief = false
-    @Flag(help: "Print each mistake that can be planted, with the law that must find it.")
+    @Flag(help: "Print each mistake that can be planted, with the invariant that must find it.")
     var listMistakes = false
 
     func validate() throws {
@@ -68,13 +69,13 @@ struct SimulationCommand: ParsableCommand {
             if story != nil { say(verdict.story) }
             if count == 1 { say("seed \(trial.seed): trace \(verdict.trace)") }
             guard let law = verdict.law else { return true }
-            say("seed \(trial.seed) breaks the law '\(law.rawValue)': \(verdict.text)")
+            say("seed \(trial.seed) breaks the invariant '\(law.rawValue)': \(verdict.text)")
             broken.append((trial, law))
             // A planted mistake may break other laws before its own.
             return keepGoing || (mistake != nil && mistake?.law != law)
         }
         guard let (trial, law) = broken.last else {
-            return say("every law held in \(count) runs, \(simulated / 60_000) simulated minutes")
+            return say("every invariant held in \(count) runs, \(simulated / 60_000) simulated minutes")
         }
         if !keepGoing && !brief && story == nil { try explain(try search.shortened(trial, breaking: law), search) }
         throw ExitCode.failure
