@@ -187,7 +187,7 @@ import Testing
         (["vitals": ["isDiskLow": true, "diskFreeBytes": 1_048_576]], "1 MiB are free"),
         (["vitals": ["refusesGrowth": true]], "nearly full"), (["vitals": ["syncSeconds": 1.2]], "a sync takes 1.2 s"),
         (["stateBytes": 95, "vitals": ["quotaBytes": 100]], "nearly full"),
-        (["vitals": ["isUndecided": true]], "no majority agrees"), (["vitals": ["damaged": ["m2"]]], "damaged state"),
+        (["vitals": ["isUndecided": true]], "no quorum agrees"), (["vitals": ["damaged": ["m2"]]], "damaged state"),
         (["role": "learner"], "is a learner")
     ]
 

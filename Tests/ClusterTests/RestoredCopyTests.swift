@@ -39,7 +39,7 @@ struct RestoredCopyTests {
         #expect(taken.contains("has taken the original's place") && taken.contains("tern notify resume"), "\(taken)")
         #expect(cluster.tern(2, "init @").contains("tern join 10.99.0.3:6443 "))
         #expect(cluster.tern(2, "offsite resume @").contains("read it back"))
-        #expect(cluster.tern(2, "notify resume @").contains("A sign of life goes to"))
+        #expect(cluster.tern(2, "notify resume @").contains("A heartbeat goes to"))
     }
 
     /// Starts a master with an endpoint, a sign of life, offsite backups and an audit policy, whose file is then lost.
@@ -55,7 +55,7 @@ struct RestoredCopyTests {
         try #require(original.contains("tern join 10.99.0.3:6443 "), "\(original) \(cluster.log(1))")
         #expect(cluster.run("kubectl create secret generic kept --from-literal=a=b").contains("created"))
         let told = cluster.tern(1, "notify enable --alive-url http://127.0.0.1:8080/holder @")
-        try #require(told.contains("A sign of life goes to"), "\(told)")
+        try #require(told.contains("A heartbeat goes to"), "\(told)")
         let remote = "far:\(folder)/far --rclone-config \(folder)/rclone"
         let enabled = cluster.tern(1, "offsite enable \(remote) --recipient $(age-keygen -y \(folder)/key) @")
         try #require(enabled.contains("read it back"), "\(enabled)")

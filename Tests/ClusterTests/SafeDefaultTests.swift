@@ -263,7 +263,7 @@ struct SafeDefaultTests {
         try await eventually("the turn is taken") { Shell.succeeds(cluster.inside(take)) }
         let answer = "until grep -qs . \(log); do sleep 0.1; done; { \(release) --yes; \(take); } >&2; echo yes"
         _ = cluster.run("sh -c '(\(answer)) | \(release) >\(log) 2>&1'")
-        #expect(try Files.text(log).contains("the turn has passed"))
+        #expect(try Files.text(log).contains("the maintenance lock has passed"))
     }
 
     @Test func `a new cluster's ranges must not overlap a network of the machine`() {

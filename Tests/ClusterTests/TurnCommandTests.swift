@@ -15,13 +15,13 @@ struct TurnCommandTests {
             let members = try user.tern("member list").split(separator: "\n")
             let third = try #require(members.first { $0.contains("\tm3\t") }).prefix { $0 != "\t" }
             for words in ["turn take m2 --reason fan", "member remove \(third) --yes"] {
-                #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
+                #expect(user.attempt(words).contains("holds the maintenance lock"), "\(words)")
             }
             #expect(user.attempt("turn release </dev/null").contains("not confirmed"))
-            #expect(user.attempt("turn release m3").contains("The turn stays"))
+            #expect(user.attempt("turn release m3").contains("The maintenance lock stays"))
             try user.tern("dev kill m2")
             for words in ["turn ask m3", "turn take m3 --reason fan", "keys replace front-proxy"] {
-                #expect(user.attempt(words).contains("holds the cluster's turn"), "\(words)")
+                #expect(user.attempt(words).contains("holds the maintenance lock"), "\(words)")
             }
             try await eventually("the verdict names the work") { user.attempt("doctor").contains("planned: disk") }
             #expect(user.attempt("turn release m2 --timeout 1s").contains("is not back"))
@@ -33,7 +33,7 @@ struct TurnCommandTests {
             try user.tern("config set masters -- --event-ttl 24h")
             let flags = try user.tern("config")
             #expect(flags.contains("--event-ttl") && !flags.contains("config apply"), "\(flags)")
-            #expect(try user.tern("turn") == "The turn is free.\n")
+            #expect(try user.tern("turn") == "The maintenance lock is free.\n")
 
             try user.tern("backup .tern/backups")
             try installLaterBuild(in: user.folder)
@@ -44,7 +44,7 @@ struct TurnCommandTests {
                     + "sleep 0.2; kill -KILL $!; wait")
             try await eventually("the turn is overdue") { user.attempt("turn").contains("tern turn resume") }
             try user.tern("turn resume")
-            #expect(try user.tern("turn") == "The turn is free.\n")
+            #expect(try user.tern("turn") == "The maintenance lock is free.\n")
             let plan = try user.tern("upgrade plan")
             #expect(plan.contains("nothing is left to do"), "\(plan)")
         }

@@ -47,7 +47,7 @@ struct VerdictSteps {
         try await eventually("the word alone") { poll() == "at risk\n503" }
         try await eventually("a risk passes") { poll("?allow=at-risk&format=json") == "{\"verdict\":\"at risk\"}\n200" }
         try await eventually("the series") { try await text("/metrics").contains(series) }
-        try await eventually("a note: \(tern("doctor"))") { tern("doctor").hasSuffix("\nverdict: at risk\n") }
+        try await eventually("a note: \(tern("doctor"))") { tern("doctor").hasSuffix("\nhealth status: at risk\n") }
         #expect(poll("?allow=anything").hasSuffix("400"))
 
         let monitor: String = try await token(of: "monitor", role: "system:monitoring")
@@ -74,7 +74,7 @@ struct VerdictSteps {
         }
         try await eventually("a status of 0: \(tern("status"))") {
             let status: String = tern("status")
-            return status.contains("verdict: at risk\n") && !status.contains("[exit ")
+            return status.contains("health status: at risk\n") && !status.contains("[exit ")
         }
     }
 }

@@ -206,7 +206,7 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
         store.lead { $0.observe(journals: [sent(winner), sent(survivor)], term: 2, now: start) }
         #expect(
             store.messages().last
-                == "m2 was elected for term 2, after the leader m1 had lost its majority. "
+                == "m2 was elected for term 2, after the leader m1 had lost its quorum. "
                 + "There was no leader for at least 10m.")
     }
 
@@ -307,8 +307,8 @@ private func nodes(_ readiness: NodeSighting.Readiness, version: String = "v1") 
         #expect(see(.heard, "v2", holder: "m1", at: day) == 0)
         #expect(
             store.messages() == [
-                "The shared API address 10.0.0.10 is on m2.", "Master m2 does not answer the leader m1.",
-                "The shared API address 10.0.0.10 moved from m2 to m1.", "Master m2 started again.",
+                "The virtual IP 10.0.0.10 is on m2.", "Master m2 does not answer the leader m1.",
+                "The virtual IP 10.0.0.10 moved from m2 to m1.", "Master m2 started again.",
                 "Master m2 changed from v1 to v2.", "Master m2 is back after 30.0 s."
             ])
     }

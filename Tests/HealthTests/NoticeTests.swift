@@ -60,7 +60,7 @@ private struct Sender {
         sender.see([], seconds: 4000)
         #expect(
             sender.messages == [
-                "shop: at risk\nbegan: master-down (m2), at risk: it is so\n    remedy: mend it\n"
+                "shop: at risk\nbegan: master-down (m2), at risk: it is so\n    fix: mend it\n"
                     + "from m1 at 1970-01-01T00:16:46Z",
                 "shop: ok\nended after 66s: master-down (m2)\nfrom m1 at 1970-01-01T00:18:16Z"
             ])

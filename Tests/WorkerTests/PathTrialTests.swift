@@ -128,7 +128,7 @@ struct PathTrialTests {
         try run("nft delete table ip wall; echo 0 >/proc/sys/net/ipv4/ip_forward")
         let stopped = settle(trials, plan) { $0[.service] != .passed }
         #expect(
-            stopped[.service] == .failing([TrialFailure("the trial Service at 10.96.0.0: no answer", path: .service)]))
+            stopped[.service] == .failing([TrialFailure("the probe Service at 10.96.0.0: no answer", path: .service)]))
 
         try run("echo 1 >/proc/sys/net/ipv4/ip_forward; ip link delete \(TrialPod.device)")
         #expect(settle(trials, plan) { $0 == well } == well)

@@ -109,7 +109,7 @@ extension EtcdFlags {
 
     private static let refusedSwitches: [String: String] = [
         "auto-tls": noAutoTLS, "peer-auto-tls": noAutoTLS,
-        "force-new-cluster": "after a lost majority use 'tern member recover'"
+        "force-new-cluster": "after a loss of quorum use 'tern member recover'"
     ]
 
     private static let noDiscovery = "members are not discovered; name them in --initial-cluster"

@@ -54,7 +54,8 @@ package struct StoreMetrics {
             { Double($0.pendingProposals) }
         ),
         (
-            "tern_store_sync_seconds", "The shortest of the last three syncs of the log, or the age of a hung one.",
+            "tern_store_sync_seconds",
+            "Time to flush the log to disk: the fastest of the last 3 flushes, or how long a stuck flush has run.",
             { $0.syncSeconds }
         ),
         ("etcd_debugging_mvcc_keys_total", "Total number of keys.", { Double($0.keyCount) }),
@@ -103,7 +104,7 @@ package struct StoreMetrics {
             { Double($0.stateTroubles.wrong.count) }
         ),
         (
-            "tern_store_state_undecided", "1 while no majority of the members agrees on a state.",
+            "tern_store_state_undecided", "1 while no quorum of the members agrees on a state.",
             { $0.stateTroubles.isUndecided ? 1 : 0 }
         ),
         ("tern_store_log_bytes", "Bytes of the log in memory.", { Double($0.logBytes) })

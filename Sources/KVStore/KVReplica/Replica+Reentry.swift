@@ -48,7 +48,7 @@ extension Replica {
     /// most once a minute, because the command must run on this member.
     private func reportLostMajority(_ lost: Member) -> String {
         let message = """
-            \(configuration.name) has data, but no majority of the members has: \(lost.name) lost its disk. Start the \
+            \(configuration.name) has data, but no quorum of the members has: \(lost.name) lost its disk. Start the \
             members that still have their disks. If there are none, stop \(configuration.name) and run there: tern \
             member recover --data-dir \(configuration.dataDirectory) --name \(configuration.name)
             """
@@ -57,7 +57,7 @@ extension Replica {
             last = .now
             return true
         }
-        if shouldLog { configuration.logger.critical("no majority is left", metadata: ["what to do": "\(message)"]) }
+        if shouldLog { configuration.logger.critical("no quorum is left", metadata: ["what to do": "\(message)"]) }
         return message
     }
 }

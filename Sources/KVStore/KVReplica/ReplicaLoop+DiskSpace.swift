@@ -68,6 +68,6 @@ extension ReplicaLoop {
             return configuration.logger.notice("the disk has room again", metadata: details)
         }
         configuration.logger.warning(
-            "the disk is nearly full: once a majority of disks is, new writes are refused", metadata: details)
+            "the disk is nearly full: once the disks of a quorum are, new writes are refused", metadata: details)
     }
 }

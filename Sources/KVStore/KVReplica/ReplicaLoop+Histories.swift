@@ -33,10 +33,10 @@ extension ReplicaLoop {
     }
 
     private func logDispute(_ fork: Fork) {
-        var advice = "start all members: a majority with one history then serves, and the others stop"
+        var advice = "start all members: a quorum with one history then serves, and the others stop"
         if !configuration.raft.isWitness {
             let recovery = ForkMark.recovery(name: configuration.name, directory: configuration.dataDirectory)
-            advice += ". If there is no such majority, and the history of \(configuration.name) is to stay, \(recovery)"
+            advice += ". If there is no such quorum, and the history of \(configuration.name) is to stay, \(recovery)"
         }
         configuration.logger.critical(
             "a leader has another history, and this member does not follow it",

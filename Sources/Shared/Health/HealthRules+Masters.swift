@@ -201,7 +201,7 @@ extension HealthRules {
             if trial.kind == .link, isSilent(trial.target) { return nil }
             let what: String = trial.target.isEmpty ? trial.kind.rawValue : "\(trial.kind.rawValue) \(trial.target)"
             return Symptom(
-                .masterTrialUnknown, master.name, "it has no recent result of its trial '\(what)'",
+                .masterTrialUnknown, master.name, "it has no recent result of its probe '\(what)'",
                 remedy: remedies.restart(.master, name: master.name, address: master.host))
         case (.sharedAddress, .failing):
             return Symptom(
@@ -277,7 +277,7 @@ extension HealthRules {
         if all.contains(where: \.isUndecided) {
             found.append(
                 Symptom(
-                    .storeUndecided, Self.cluster, "no majority agrees on the store's state",
+                    .storeUndecided, Self.cluster, "no quorum agrees on the store's state",
                     remedy: "stop all masters, then tern restore BACKUP on one of them"))
         } else if !damaged.isEmpty {
             found.append(
@@ -355,7 +355,7 @@ extension HealthRules {
         guard !hung.isEmpty, !evidence.quorum.isMet(by: evidence.quorum.voters.count - hung.count - down) else {
             return []
         }
-        let text: String = "no majority can store a write, because the disk hangs on \(hung.joined(separator: ", "))"
+        let text: String = "no quorum can store a write, because the disk hangs on \(hung.joined(separator: ", "))"
         return [Symptom(.noMajority, Self.cluster, text, remedy: Remedies.mendDisk)]
     }
 

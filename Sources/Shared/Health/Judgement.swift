@@ -145,7 +145,7 @@ extension Verdict {
     package init(told: Verdict?, seeing evidence: HealthEvidence, now: Double) {
         let isSilent: Bool = !evidence.masters.isEmpty && evidence.masters.allSatisfy { $0.report == nil }
         let told: Verdict =
-            told ?? (isSilent ? Verdict(findings: []) : .missing("no master gives its verdict", since: now))
+            told ?? (isSilent ? Verdict(findings: []) : .missing("no master reports the health status", since: now))
         var since: [[String]: Double] = [:]
         for finding in told.findings { since[Self.fault(finding.name, finding.subject)] = finding.since }
         // To a command every silent master seems to be down. The others may know a better reason.

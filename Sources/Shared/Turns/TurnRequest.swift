@@ -24,11 +24,11 @@ package struct TurnRequest: Hashable, Sendable {
 
         package var description: String {
             switch self {
-            case .held(let turn, false): "other work holds the cluster's turn: \(turn.summary). Wait for its end"
-            case .held(let turn, true): "unfinished work holds the cluster's turn: \(turn.summary); \(turn.remedy)"
-            case .lost: "the cluster's turn was released or taken over, so this command stops"
+            case .held(let turn, false): "other work holds the maintenance lock: \(turn.summary). Wait for its end"
+            case .held(let turn, true): "unfinished work holds the maintenance lock: \(turn.summary); \(turn.remedy)"
+            case .lost: "the maintenance lock was released or taken over, so this command stops"
             case .noSpare(let machine, let unready):
-                "the masters would have no majority without \(machine), because these are not ready: "
+                "the masters would have no quorum without \(machine), because these are not ready: "
                     + unready.joined(separator: ", ")
             }
         }

@@ -149,7 +149,7 @@ package final class PathTrials {
             lastError = nil
             return true
         } catch {
-            if error != lastError { logger.error("the trial pod does not work: \(error)") }
+            if error != lastError { logger.error("the probe pod does not work: \(error)") }
             (lastError, pod, tracks) = (error, nil, [:])
             return false
         }
@@ -162,7 +162,7 @@ package final class PathTrials {
         {
             return
         }
-        if pod != nil { logger.notice("the trial pod is wired again") }
+        if pod != nil { logger.notice("the probe pod is wired again") }
         for target in tracks.keys { tracks[target]?.attempts = [] }
         pod = nil
         if !ranges.isEmpty { pod = try TrialPod(ranges: ranges, mtu: mtu) }

@@ -48,7 +48,7 @@ struct TrialTarget: Hashable {
             case .dns: (.dns, nil, "the cluster's DNS at \(address)")
             case .largeDNS: (.largeDNS, nil, "the cluster's DNS over TCP, which large answers need")
             case .api: (.api, nil, "the Service kubernetes at \(address)")
-            case .service: (.service, nil, "the trial Service at \(address)")
+            case .service: (.service, nil, "the probe Service at \(address)")
             case .pods(let peer): (.pods, peer.name, "pods on \(peer.name) (\(address))")
             case .nodePort(let peer, let port):
                 (.nodePorts, peer.name, "node ports on \(peer.name) (\(address.host):\(port))")

@@ -110,7 +110,7 @@ package struct ClusterStart {
         let troubles = try await readiness.waitForEachMember(seconds: timeoutSeconds)
         for line in troubles.isEmpty ? ["Masters ready"] : troubles { report(line) }
         if !layout.nodes.isEmpty { try await prepareNodes(readiness, since: startTime, report) }
-        report("Verdict: \(try await readiness.firstVerdict()?.level.rawValue ?? "none yet; see tern status")")
+        report("Health status: \(try await readiness.firstVerdict()?.level.rawValue ?? "none yet; see tern status")")
         printBuild(cluster)
         if layout.nodes.isEmpty { printHintsWithoutNodes(layout) } else { printUsageHints(layout) }
     }

@@ -45,7 +45,7 @@ package struct DevelopmentFaults: Sendable {
 
     /// Strikes with the faults of the list in turn, and returns when the struck masters are ready again.
     package func run(_ list: String, milliseconds: Int?) async throws {
-        try layout.requireRights("to strike hosts")
+        try layout.requireRights("to inject faults into hosts")
         guard HostHealth.isRunning(layout) else {
             throw CommandFailure("the cluster does not run here: 'make up' or 'tern up' starts it")
         }
@@ -79,7 +79,9 @@ package struct DevelopmentFaults: Sendable {
         let nodes: Int = list.contains("@each") ? try await MasterCalls(layout).nodeCount() : simulatedNodesMax
         let hosts = FaultHosts(masters: layout.masters.count, workers: nodes)
         let groups = try FaultGroup.list(list, on: hosts, at: .test, milliseconds: milliseconds)
-        guard waits || groups.count == 1 else { throw CommandFailure("--no-wait takes no faults that strike in turn") }
+        guard waits || groups.count == 1 else {
+            throw CommandFailure("--no-wait takes no faults that are injected in turn")
+        }
         let tls = try FaultableCluster(layout).administrator
         for group in groups {
             try await withThrowingDiscardingTaskGroup { requests in

@@ -18,7 +18,7 @@ package struct FaultKeeper {
     package func run(_ text: String, prepares: Bool, seed: UInt64) async throws {
         Signals.installHandlers()
         do {
-            try cluster.layout.requireRights("to strike hosts")
+            try cluster.layout.requireRights("to inject faults into hosts")
             let place: FaultPlace = cluster.layout.isOnLoopback ? .loopback : .chaos
             let groups = try FaultGroup.list(text, on: cluster.layout.faultHosts, at: place)
             if prepares {
@@ -67,7 +67,7 @@ package struct FaultKeeper {
         let masters = PreparedMasters(cluster: cluster)
         let claim = try masters.claim()
         guard try claim.take() else {
-            throw CommandFailure("another command strikes their disks or clocks; join such faults with '+'")
+            throw CommandFailure("another command injects faults into their disks or clocks; join such faults with '+'")
         }
         defer { withExtendedLifetime(claim) {} }
         try await masters.restoreInTurn()

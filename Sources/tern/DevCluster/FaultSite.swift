@@ -27,7 +27,7 @@ struct FaultSite {
 
     /// `fault` names a host, or a role that needs none.
     static func injection(_ fault: TimedFault, _ cluster: Cluster, seed: UInt64) -> Injection {
-        guard let choice = fault.choice else { preconditionFailure("\(fault) strikes no host") }
+        guard let choice = fault.choice else { preconditionFailure("\(fault) targets no host") }
         guard let host = cluster.layout.host(of: choice) else {
             return choice.kind == .leadership ? cluster.leadershipMove : cluster.balancerFault(choice.kind)
         }

@@ -152,7 +152,7 @@ struct Readiness {
         defer { Task { for one in clients { await one.shutdown() } } }
         var verdict: Verdict?
         do {
-            try await wait(Self.firstVerdictSeconds, until: "there is a verdict", "no verdict") {
+            try await wait(Self.firstVerdictSeconds, until: "the health status is known", "no health status") {
                 var asked: [MasterEvidence] = []
                 for master in masters {
                     let report: MasterReport? = await Self.report(from: master.client)

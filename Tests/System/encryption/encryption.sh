@@ -87,7 +87,7 @@ eventually stages_are required required
 on w1 ip -details link show tern.wg
 watch_wire w1; watch_wire w2
 streams_have_survived
-eventually verdict_has '^verdict: ok'
+eventually verdict_has '^health status: ok'
 wire_is_dark
 
 step "a network policy holds"
@@ -141,7 +141,7 @@ wire_is_dark
 tern config apply
 start_pod new w3
 eventually pods_meet new
-eventually verdict_has '^verdict: ok'
+eventually verdict_has '^health status: ok'
 wire_is_dark
 
 step "the switch back"
@@ -151,6 +151,6 @@ tern config unset workers encrypt-pod-traffic
 eventually stages_are
 streams_have_survived
 for name in w1 w2 w3; do on $name '! ip link show tern.wg 2>/dev/null && ! nft list tables | grep encrypted'; done
-eventually verdict_has '^verdict: ok'
+eventually verdict_has '^health status: ok'
 kubectl delete pod/near pod/far pod/new service/far
 step "everything passed"

@@ -88,7 +88,7 @@ try_going_back() {
   step "of two commands the later one is refused"
   config set masters -- --event-ttl 24h >"$work/earlier.out" 2>&1 &
   eventually 60 grep restarting "$work/earlier.out"
-  refused 'holds the cluster' on green tern config apply
+  refused 'holds the maintenance lock' on green tern config apply
   wait $!; config; config unset masters event-ttl
 
   step "a master starts with its flags without a majority"
@@ -184,7 +184,7 @@ try_replacements() {
   config set worker/gray -- --max-pods 20
   power_off blue
   refused 'nothing was changed' config set masters --timeout 10s -- --event-ttl 24h
-  eventually 60 refused 'no majority' on green sh -c 'tern remove green </dev/null'
+  eventually 60 refused 'no quorum' on green sh -c 'tern remove green </dev/null'
   eventually 90 on $server tern replace blue --yes
   joining=$(on $server tern replace blue --yes | grep 'tern join')
   on spare systemctl mask --runtime tern-master   # the first join ends when it starts the master

@@ -66,7 +66,7 @@ is_clean
 step "a drill fails if the address cannot move"
 others=$(printf '%s\n' one two three | grep -vx "$(holder)")
 for name in $others; do on "$name" systemctl mask --quiet --now tern-address.path tern-address.service; done
-refused 'no other master took the shared address' on one tern drill --yes --pause-max 30s
+refused 'no other master took the virtual IP' on one tern drill --yes --pause-max 30s
 for name in $others; do
   on "$name" sh -c 'systemctl unmask --quiet tern-address.path tern-address.service; systemctl start tern-address.path'
 done
@@ -77,7 +77,7 @@ on one systemd-run --quiet --unit=drill tern drill --yes
 is_frozen() { for each in one two three; do on $each ps -C tern -o state=; done | grep T; }
 eventually 90 is_frozen
 on one systemctl kill --signal=KILL drill
-eventually 30 refused "holds the cluster's turn: tern drill on one" on two tern drill --yes
+eventually 30 refused "holds the maintenance lock: tern drill on one" on two tern drill --yes
 eventually 150 is_clean
 eventually 60 refused '-> tern turn release' on one tern doctor
 on one tern turn release --yes

@@ -60,7 +60,7 @@ package struct TurnDesk: Sendable {
             if case .noSpare = refusal { return (503, refusal.tree) }
             return (request.method == "GET" ? 503 : 409, refusal.tree)
         } catch let error as ProposeError {
-            return (503, Status.serviceUnavailable("the turn cannot be stored: \(error)").status)
+            return (503, Status.serviceUnavailable("the maintenance lock cannot be stored: \(error)").status)
         } catch {
             let refusal = error as? StatusError ?? Status.badRequest("the body is no JSON: \(error)")
             return (refusal.code, refusal.status)
@@ -95,18 +95,20 @@ package struct TurnDesk: Sendable {
                 return (200, ["turn": turn.tree, "pauses": .bool(spare == .withPause)])
             }
         }
-        throw Status.serviceUnavailable("other requests keep changing the turn")
+        throw Status.serviceUnavailable("other requests keep changing the maintenance lock")
     }
 
     /// Only the holding with this `id` ends.
     private func release(_ id: String?) async throws -> Answer {
-        guard let id else { throw Status.badRequest("the request needs the id of the turn that it ends") }
+        guard let id else {
+            throw Status.badRequest("the request needs the id of the maintenance lock that it releases")
+        }
         for _ in 0..<Self.attemptsMax {
             let (stored, revision) = Self.stored(in: replica)
             guard let stored, stored.id == id else { return (200, ["released": .null]) }
             if try await write([:], after: revision) { return (200, ["released": stored.tree]) }
         }
-        throw Status.serviceUnavailable("other requests keep changing the turn")
+        throw Status.serviceUnavailable("other requests keep changing the maintenance lock")
     }
 
     private func write(_ value: JSON, after revision: Revision) async throws(ProposeError) -> Bool {

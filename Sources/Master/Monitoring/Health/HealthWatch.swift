@@ -253,7 +253,8 @@ package final class HealthWatch: Sendable {
     // MARK: Metrics
 
     private func export(to registry: MetricsRegistry) {
-        let level: MetricFamily = registry.gauge("tern_health_level", help: "The verdict: 0 ok, 1 at risk, 2 failing.")
+        let level: MetricFamily = registry.gauge(
+            "tern_health_level", help: "The health status: 0 ok, 1 at risk, 2 failing.")
         let findings: MetricFamily = registry.gauge(
             "tern_health_finding", help: "1 for each finding that is not accepted.",
             labels: ["name", "subject", "level"])

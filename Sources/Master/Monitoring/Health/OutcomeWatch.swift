@@ -193,7 +193,7 @@ package final class OutcomeWatch: Sendable {
         defer { state.withLock { $0.openTrials -= 1 } }
         do {
             try await server.client().tryToCreate(resource, namespace: "default", object, timeout: WriteFailures.slow)
-        } catch { logger.debug("a trial write was refused", metadata: ["error": "\(error)"]) }
+        } catch { logger.debug("a probe's write was refused", metadata: ["error": "\(error)"]) }
     }
 
     /// The pod passes the strictest level of Pod Security, which would otherwise refuse it before validating webhooks.

@@ -75,10 +75,10 @@ struct NoticeSender: Sendable {
         if Task.isCancelled, failure != nil { return }
         pace.record(isFailure: failure != nil, repeatingAfter: Self.repeatPause)
         if let failure {
-            if failure != ledger.failure { logger.warning("a message about the verdict waits: \(failure)") }
+            if failure != ledger.failure { logger.warning("a message about the health status waits: \(failure)") }
             ledger.failure = failure
         } else {
-            if ledger.newsCount > 0 { logger.info("a message about the verdict was sent") }
+            if ledger.newsCount > 0 { logger.info("a message about the health status was sent") }
             ledger.didSend(at: now)
         }
     }
@@ -139,7 +139,7 @@ struct NoticeSender: Sendable {
             guard verdict.level < .failing, !verdict.isMissing, storedLedger.failure == nil else { continue }
             let failure: String? = await client.callAlive()
             if let failure, failure != lastFailure, !Task.isCancelled {
-                logger.warning("the sign of life was not taken: \(failure)")
+                logger.warning("the heartbeat was not accepted: \(failure)")
             }
             // The next round may come up to a period after it is due.
             let interval: Duration = .seconds(client.settings.aliveSeconds) - Self.period / 2

@@ -93,7 +93,7 @@ package final class Notifier: Sendable {
                 ).run()
                 return await client.shutdown()
             } catch {
-                if failure.isNew(error) { logger.warning("no messages about the verdict can be sent: \(error)") }
+                if failure.isNew(error) { logger.warning("no messages about the health status can be sent: \(error)") }
             }
             do { try await Task.sleep(for: Self.retryPause) } catch { return }
         }

@@ -90,7 +90,7 @@ package final class BackupTrials: Sendable {
                 let failure: String? = await self.failure(with: request.settings)
                 guard stored(OffsiteRequest.key).map({ OffsiteRequest($0) }) == request else { return }
                 try await answer(request, failure.map { .failed($0) } ?? .passed)
-            } catch { logger.warning("the trial of new offsite settings cannot be answered: \(error)") }
+            } catch { logger.warning("the probe of new offsite settings cannot be answered: \(error)") }
         }
     }
 
@@ -111,11 +111,11 @@ package final class BackupTrials: Sendable {
             guard result.status != 0 else { return nil }
             // The programs' own messages may quote credentials, so they go only to this master's log.
             if !result.output.isEmpty {
-                logger.warning("offsite trial: \(String(decoding: result.output, as: UTF8.self))")
+                logger.warning("offsite probe: \(String(decoding: result.output, as: UTF8.self))")
             }
             let text: String = result.errors.split(byte: "\n").joined(separator: "; ")
             let shown: Substring = text.trimmingPrefix("Error: ").prefix(Self.failureCharactersMax)
-            return shown.isEmpty ? "the trial ended with status \(result.status)" : String(shown)
+            return shown.isEmpty ? "the probe ended with status \(result.status)" : String(shown)
         } catch { return "\(error)" }
     }
 }

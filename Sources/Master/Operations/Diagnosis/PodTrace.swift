@@ -91,7 +91,7 @@ package struct PodTrace: Sendable {
         guard let proposed = write["proposed"]?.double, let committed = write["committed"]?.double else { return }
         let revision = write["revision"]?.int.map { ", revision \($0)" } ?? ""
         steps.append(
-            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(action) by a majority\(revision)")
+            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(action) by a quorum\(revision)")
         )
     }
 

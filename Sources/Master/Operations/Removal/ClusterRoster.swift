@@ -49,7 +49,7 @@ package struct ClusterRoster: Sendable {
             case .lastMaster(let name):
                 "\(name) is the last master. To end the cluster, run 'tern stop' and add --local"
             case .noMajority(let down):
-                "the other masters would have no majority. First start or remove \(down.joined(separator: ", "))"
+                "the other masters would have no quorum. First start or remove \(down.joined(separator: ", "))"
             }
         }
     }

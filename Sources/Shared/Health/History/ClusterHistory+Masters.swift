@@ -92,7 +92,7 @@ extension ClusterHistory {
         let holders: [MasterSighting] = masters.filter { $0.heldAddress != nil }
         guard holders.count == 1, let address = holders[0].heldAddress, holders[0].name != marks.holder else { return }
         let move: String = marks.holder.isEmpty ? "is on" : "moved from \(marks.holder) to"
-        let message: String = "The shared API address \(address) \(move) \(holders[0].name)."
+        let message: String = "The virtual IP \(address) \(move) \(holders[0].name)."
         add(HistoryEntry(.addressMoved, address, at: now, message), now: now)
         marks.holder = holders[0].name
     }

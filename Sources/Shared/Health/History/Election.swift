@@ -69,7 +69,7 @@ package struct Election: Hashable, Sendable {
             case .stopped: ", because the process of the leader \(former) ended"
             case .silent: ", because the leader \(former) fell silent"
             case .handedOver: ", because the leader \(former) handed over"
-            case .lostMajority: ", after the leader \(former) had lost its majority"
+            case .lostMajority: ", after the leader \(former) had lost its quorum"
             case .start: ", after a start of the masters"
             case .unknown: former.isEmpty ? ", for an unknown reason" : " after \(former), for an unknown reason"
             }

@@ -114,7 +114,7 @@ package struct Notice: Sendable {
             if let twin, !entry.stage.isOver, entry.stage == .began || twin.finding.level > finding.level {
                 let change: String = "from \(twin.finding.level.rawValue) to \(finding.level.rawValue)"
                 let text: String = "changed: \(finding.historyTitle), \(change): \(finding.evidence)"
-                return Paragraph(text: "\(text)\n    remedy: \(finding.remedy)", isNews: true)
+                return Paragraph(text: "\(text)\n    fix: \(finding.remedy)", isNews: true)
             }
             return Self.paragraph(entry).map { Paragraph(text: $0, isNews: entry.stage.isNews) }
         }
@@ -126,7 +126,7 @@ package struct Notice: Sendable {
         let head: String = "\(finding.historyTitle), \(finding.level.rawValue)"
         let length: String = Timestamp.humanDuration(max(0, (entry.absentSince ?? 0) - finding.since))
         switch entry.stage {
-        case .began: return "began: \(head): \(finding.evidence)\n    remedy: \(finding.remedy)"
+        case .began: return "began: \(head): \(finding.evidence)\n    fix: \(finding.remedy)"
         case .passed: return "began and ended after \(length): \(head): \(finding.evidence)"
         case .ended: return "ended after \(length): \(finding.historyTitle)"
         case .open: return "still open: \(head)"

@@ -73,7 +73,7 @@ package final class TrialPod {
 
     /// Runs `body` with the calling thread in the trial pod. Sockets that it opens stay there.
     package func inside<Value>(_ body: () throws(NetlinkError) -> Value) throws(NetlinkError) -> Value {
-        guard Self.enter(podSpace) else { throw NetlinkError(request: "enter the trial pod", errno: errno) }
+        guard Self.enter(podSpace) else { throw NetlinkError(request: "enter the probe pod", errno: errno) }
         defer { leave() }
         return try body()
     }
@@ -135,7 +135,7 @@ package final class TrialPod {
     private func leave() {
         // `enter` opens a file, so it fails for as long as the process has no descriptor to spare.
         while !Self.enter(nodeSpace) {
-            precondition([EMFILE, ENFILE, ENOMEM].contains(errno), "a thread cannot leave the trial pod: \(errno)")
+            precondition([EMFILE, ENFILE, ENOMEM].contains(errno), "a thread cannot leave the probe pod: \(errno)")
             usleep(100_000)
         }
     }

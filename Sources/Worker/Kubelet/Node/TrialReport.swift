@@ -77,9 +77,9 @@ package struct TrialReport: Equatable, Sendable {
     private static func condition(_ trial: NodeTrial, _ outcome: TrialOutcome, previous: JSON?, time: JSON) -> JSON {
         let (status, reason, message): (String, String, String) =
             switch outcome {
-            case .passed: ("False", "TrialPassed", "the worker's trial passes")
+            case .passed: ("False", "TrialPassed", "the worker's probe passes")
             case .failing(let failures): ("True", "TrialFailed", failures.text)
-            case .unknown: ("Unknown", "TrialHasNoResult", "the worker's trial has no recent result; its log says why")
+            case .unknown: ("Unknown", "TrialHasNoResult", "the worker's probe has no recent result; its log says why")
             }
         var since: JSON = time
         if previous?["status"]?.string == status, let earlier = previous?["lastTransitionTime"] { since = earlier }

@@ -269,7 +269,7 @@ struct Handback {
             throw CommandFailure(
                 "\(other) has the store of another cluster, as after a restore, and must go back first")
         case .converts(let isComplete):
-            if !isComplete { printError("warning: the lost machines were a majority, and may have had later writes") }
+            if !isComplete { printError("warning: the lost machines formed a quorum, and may have had later writes") }
             return .convert
         case .keepsEtcd:
             printError(Self.lostMasterWarning)

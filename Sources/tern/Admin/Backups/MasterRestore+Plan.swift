@@ -92,7 +92,7 @@ extension MasterRestore {
         var names: ControlPlaneNames = ControlPlaneNames()
         do { names = try objects.names() } catch {
             guard isSuccessor else { throw CommandFailure("\(error), so a copy would use the original's addresses") }
-            printError("warning: \(error), so the shared address is not checked")
+            printError("warning: \(error), so the virtual IP is not checked")
         }
         let port: String = plan.settings["--secure-port"] ?? "6443"
         let others: [EtcdURL] = try peers.filter { try !ownHosts.contains($0.host) || !MachineAddress.isLocal($0.host) }
@@ -130,7 +130,7 @@ extension MasterRestore {
         for line in plan.notes { printLine(line) }
         if plan.isCopy {
             printLine(
-                "This is a copy: it leaves the original's shared address, endpoint and offsite backups alone. "
+                "This is a copy: it leaves the original's virtual IP, endpoint and offsite backups alone. "
                     + "It calls no webhook by URL. "
                     + (plan.answering.first.map { "The original answers at \($0). " } ?? "")
                     + "If it is to replace a lost original, run this when it is ready:\n  "

@@ -86,7 +86,7 @@ package struct MasterRestore {
             printLine("This backup has no offsite settings. For further backups, repeat 'tern offsite enable'.")
         }
         if plan.hasNoticeSettings, !plan.isCopy {
-            printLine("It sends no messages about the verdict until: tern notify resume")
+            printLine("It sends no messages about the health status until: tern notify resume")
         }
         if !plan.isCopy { for line in volumeOffer(plan, in: workDirectory) { printLine(line) } }
     }

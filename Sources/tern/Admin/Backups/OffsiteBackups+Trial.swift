@@ -27,7 +27,7 @@ extension OffsiteBackups {
         }
         guard tally.trying.isEmpty else {
             throw CommandFailure(
-                "the trial on \(tally.trying.joined(separator: ", ")) has not ended within \(Self.trialSecondsMax) s. "
+                "the probe on \(tally.trying.joined(separator: ", ")) has not ended within \(Self.trialSecondsMax) s. "
                     + "A backup may be running there: see journalctl -u tern-master")
         }
         guard tally.passed.isEmpty || !tally.silent.isEmpty else { return }

@@ -42,7 +42,7 @@ extension OriginalCluster {
         }
         let answering: [String] = try await original.answering()
         guard answering.isEmpty || thoughOthersAnswer else { throw refusal(answering: answering) }
-        try consent.obtain("This copy takes its original's endpoint and shared address, and calls its webhooks.")
+        try consent.obtain("This copy takes its original's endpoint and virtual IP, and calls its webhooks.")
         // This comes first, because a webhook may have to admit the new names.
         try await store.write(noWebhooksKey, .none)
         let connection = try await target.connect()
@@ -55,7 +55,7 @@ extension OriginalCluster {
         printLine(MasterAddressChange.workerUpdateInstructions("\(master.address):\(master.port)"))
         if !original.offsiteFolder.isEmpty { printLine("To go on with its offsite backups: tern offsite resume") }
         if try await store.read(NoticeSettings.Slot.current.rawValue).value != nil {
-            printLine("To go on with its messages about the verdict: tern notify resume")
+            printLine("To go on with its messages about the health status: tern notify resume")
         }
     }
 }

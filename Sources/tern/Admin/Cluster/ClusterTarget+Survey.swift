@@ -50,7 +50,7 @@ extension ClusterConnection {
             let remedy =
                 error.isNotFound
                 ? "It is no master of Tern"
-                : "This needs the right to read /metrics, which the group system:monitoring has. Without a majority, only a client certificate has it"
+                : "This needs the right to read /metrics, which the group system:monitoring has. Without a quorum, only a client certificate has it"
             throw CommandFailure("\(servers[0]) refuses: \(error.message)\n\(remedy)")
         }
     }
@@ -65,6 +65,6 @@ extension HealthLevel {
             case .atRisk: .yellow
             case .failing: .red
             }
-        return ("verdict: \(rawValue)", colour)
+        return ("health status: \(rawValue)", colour)
     }
 }

@@ -248,7 +248,7 @@ package struct ClusterDrill: Sendable {
     ) async throws -> [[String]] {
         if step.movesAddress {
             guard let holder = try await run.addressHolder(), names.masters.contains(holder) else {
-                throw CommandFailure("the shared address leads to no master of this cluster")
+                throw CommandFailure("the virtual IP leads to no master of this cluster")
             }
             return [[holder]]
         }

@@ -74,7 +74,7 @@ struct RequestedFaults {
         if let trouble = try await machines.waitUntilWhole(seconds: seconds) { return trouble }
         for request in requests where request.action != nil {
             if let failure = try await facts(of: request.member)?["failure"]?.string {
-                return "the fault did not strike: \(failure)"
+                return "the fault was not injected: \(failure)"
             }
         }
         return nil

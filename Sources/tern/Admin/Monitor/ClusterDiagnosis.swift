@@ -64,8 +64,8 @@ struct ClusterDiagnosis {
         } catch {
             if error.code == 403 {
                 printError(
-                    "note: \(nodes == nil ? "nodes and pods" : "pods") are not checked beyond the verdict: \(error.message)"
-                )
+                    "note: \(nodes == nil ? "nodes and pods" : "pods") are not checked beyond the health status: "
+                        + error.message)
             } else {
                 others = [
                     Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters")

@@ -57,7 +57,7 @@ package struct ClusterNotices {
     }
 
     package func disable(consent: Consent) async throws {
-        try consent.obtain("The masters send no more messages and no sign of life, and forget both URLs.")
+        try consent.obtain("The masters send no more messages and no heartbeats, and forget both URLs.")
         try await store.removeAll(below: NoticeSettings.prefix)
         printLine("The masters send nothing.")
     }
@@ -95,9 +95,9 @@ package struct ClusterNotices {
     private static func describe(_ settings: NoticeSettings) -> [String] {
         [
             settings.url.map {
-                "Changes of the verdict go to \($0.origin), in the format \(settings.format.rawValue)."
+                "Changes of the health status go to \($0.origin), in the format \(settings.format.rawValue)."
             },
-            settings.aliveURL.map { "A sign of life goes to \($0.origin) every \(settings.aliveSeconds) s." }
+            settings.aliveURL.map { "A heartbeat goes to \($0.origin) every \(settings.aliveSeconds) s." }
         ].compactMap(\.self)
     }
 

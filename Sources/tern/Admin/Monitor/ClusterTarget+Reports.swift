@@ -27,7 +27,7 @@ extension ClusterTarget {
         let lines =
             ["leader \(standing.leader ?? "none"), term \(standing.term)"] + table(standing).lines
             + Self.transferLines(standing.spokesman?.tree)
-            + ["", "verdict: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)"]
+            + ["", "health status: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)"]
         var report = CommandReport(lines: lines, tree, status: works ? .success : .failure)
         report.highlight = verdict.level.highlight
         return report

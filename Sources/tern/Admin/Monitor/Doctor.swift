@@ -44,7 +44,7 @@ package struct Doctor {
         if let level = cluster?.level {
             tree["verdict"] = .string(level.rawValue)
             if !isHealthy, target?.layout == nil { lines += ["", "The whole cluster in a browser: tern dashboard"] }
-            if !isQuiet || !isHealthy { lines += ["", "verdict: \(level.rawValue)"] }
+            if !isQuiet || !isHealthy { lines += ["", "health status: \(level.rawValue)"] }
         }
         if advisesOnLosses { lines += ["", await adviseOnLosses(&tree)] }
         var report = CommandReport(lines: lines, tree, status: isHealthy ? .success : .failure)

@@ -51,8 +51,9 @@ package struct ClusterReboot {
             // The consent is for these machines, whatever becomes due later.
             (wish.waiting, leftOut) = (plan.due.map(\.name), plan.leftOut)
         }
-        try await Wait(seconds: waitSeconds, every: .seconds(5)).showing("the turn is free").insist(while: Self.isHeld)
-        {
+        try await Wait(seconds: waitSeconds, every: .seconds(5)).showing("the maintenance lock is free").insist(
+            while: Self.isHeld
+        ) {
             try await carryOut(wish, leftOut: leftOut) { _ in false }
         }
     }
@@ -87,7 +88,9 @@ package struct ClusterReboot {
             var reboots = RebootSteps(cluster: self, rollout: rollout, record: wish)
             if let turn = rollout.inherited { try await reboots.inherit(RebootRecord(turn.record)) }
             do { try await rollout.run(&reboots) } catch is RebootSteps.OwnReboot {
-                printLine("This machine reboots now. It ends the turn when it is back; 'tern turn' shows that.")
+                printLine(
+                    "This machine reboots now. It releases the maintenance lock when it is back; "
+                        + "'tern turn' shows that.")
             }
             return reboots
         }

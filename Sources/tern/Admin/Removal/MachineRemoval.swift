@@ -62,7 +62,7 @@ package struct MachineRemoval {
     private func roster(_ cluster: ClusterMachines) async throws -> ClusterRoster {
         do { return try await cluster.roster() } catch let error as StatusError {
             throw CommandFailure(
-                "the cluster does not answer: \(error.message)\nThis needs a majority of running masters. If this "
+                "the cluster does not answer: \(error.message)\nThis needs a quorum of running masters. If this "
                     + "machine belongs to no cluster any more, run 'tern stop' and add --local")
         }
     }

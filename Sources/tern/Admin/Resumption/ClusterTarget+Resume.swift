@@ -18,11 +18,13 @@ extension ClusterTarget {
             try await TurnSteps(self).current()
         }
         if hasBooted { try Files.remove(ClusterReboot.marker) }
-        guard let (turn, isAbandoned) = current else { return printLine("The turn is free.") }
+        guard let (turn, isAbandoned) = current else { return printLine("The maintenance lock is free.") }
         let isAwaited =
             hasBooted && [.reboot, .powerOff].contains(turn.purpose) && RebootRecord(turn.record).boot == formerBoot
         // Work that has begun since then is not that machine's to finish.
-        if hasBooted, !isAwaited { return printLine("The turn no longer waits for this machine: \(turn.summary).") }
+        if hasBooted, !isAwaited {
+            return printLine("The maintenance lock is no longer held for this machine: \(turn.summary).")
+        }
         guard isAbandoned || isAwaited else { throw TurnRequest.Refusal.held(turn, isOverdue: false) }
         switch (turn.purpose, turn.record["key"].flatMap { ClusterKey(rawValue: $0) }) {
         case (.upgrade, _): try await ClusterUpgrade(self, backups: turn.record["backups"]).apply(seconds: seconds)

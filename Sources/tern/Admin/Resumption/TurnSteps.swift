@@ -27,11 +27,13 @@ package struct TurnSteps {
     /// Fails if the turn is overdue.
     package func show() async throws -> CommandReport {
         guard let (turn, isAbandoned) = try await current() else {
-            return CommandReport("The turn is free.", ["turn": .null, "isOverdue": false])
+            return CommandReport("The maintenance lock is free.", ["turn": .null, "isOverdue": false])
         }
         let end = turn.holder.isEmpty ? "It is due at \(Timestamp.text(turn.due))." : "Its command runs."
         return CommandReport(
-            lines: ["The turn is taken: \(turn.summary).", isAbandoned ? "It is overdue; \(turn.remedy)" : end],
+            lines: [
+                "The maintenance lock is held: \(turn.summary).", isAbandoned ? "It is overdue; \(turn.remedy)" : end
+            ],
             ["turn": turn.tree, "isOverdue": .bool(isAbandoned)], status: isAbandoned ? .failure : .success)
     }
 
@@ -66,7 +68,8 @@ package struct TurnSteps {
             try await connection.turn("POST", Turn.path, request)
         }
         let text =
-            "\(machine) has the turn.\(Self.note(answer["pauses"] == true)) When the work is done: tern turn release \(machine)"
+            "\(machine) holds the maintenance lock.\(Self.note(answer["pauses"] == true)) "
+            + "When the work is done: tern turn release \(machine)"
         return CommandReport(text, answer)
     }
 
@@ -78,15 +81,15 @@ package struct TurnSteps {
     /// before its next step. With a `name`, only the announced work on that machine or with that ID ends. Without one,
     /// the turn may be anybody's, so that needs consent.
     package func release(_ name: String?, waitSeconds: Int, consent: Consent) async throws {
-        guard let (turn, isAbandoned) = try await current() else { return printLine("The turn is free.") }
+        guard let (turn, isAbandoned) = try await current() else { return printLine("The maintenance lock is free.") }
         if let name, turn.purpose != .work || ![turn.machine?.lowercased(), turn.id].contains(name.lowercased()) {
-            return printLine("No work on \(name) is announced. The turn stays with \(turn.summary).")
+            return printLine("No work on \(name) is announced. The maintenance lock stays with \(turn.summary).")
         }
         if name == nil || consent == .dryRun {
             let effect =
                 turn.purpose == .work
                 ? "" : isAbandoned ? " Its work stays unfinished." : " Its command stops before its next step."
-            try consent.obtain("This ends the turn of \(turn.summary).\(effect)")
+            try consent.obtain("This releases the maintenance lock of \(turn.summary).\(effect)")
         }
         if turn.purpose == .work, let machine = turn.machine, waitSeconds > 0 {
             let hasReturned = try await Wait(seconds: waitSeconds, every: .seconds(1)).showing("\(machine) is back")
@@ -95,18 +98,18 @@ package struct TurnSteps {
                 }
             guard hasReturned else {
                 throw CommandFailure(
-                    "\(machine) or a workload of it is not back, so it keeps the turn. 'tern doctor' says why; --timeout 0 releases it anyway"
-                )
+                    "\(machine) or a workload of it is not back, so it keeps the maintenance lock. "
+                        + "'tern doctor' says why; --timeout 0 releases it anyway")
             }
         }
         // The question and the wait can take long, and the cordons may be another turn's by now.
         if let present = try await current()?.turn, present.id != turn.id {
-            throw CommandFailure("nothing was changed: the turn has passed to \(present.summary)")
+            throw CommandFailure("nothing was changed: the maintenance lock has passed to \(present.summary)")
         }
         if turn.purpose == .reboot { try await RebootRecord(turn.record).undoCordon(connection.client) }
         if turn.purpose == .removal { try await connection.client.liftTurnCordons() }
         _ = try await connection.turn("DELETE", "\(Turn.path)?id=\(turn.id)")
-        printLine("The turn is free.")
+        printLine("The maintenance lock is free.")
     }
 
     private func names(of machine: String, _ masters: [MasterEvidence]) async throws -> MachineNames? {

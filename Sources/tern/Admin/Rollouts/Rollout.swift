@@ -76,7 +76,7 @@ final class Rollout: Sendable {
                 if stored.purpose == state.turn.purpose { state.turn.record.merge(stored.record) { own, _ in own } }
             }
             try await ask()
-            say("taking over the turn of \(stored.summary)")
+            say("taking over the maintenance lock from \(stored.summary)")
             try await Task.sleep(for: patience.takeover)
         }
         let renewals = Task { try await keepRenewing() }
@@ -163,7 +163,9 @@ final class Rollout: Sendable {
                 isFailing = false
             } catch is TurnRequest.Refusal { return } catch {
                 try Task.checkCancellation()
-                if !isFailing { say("warning: the turn cannot be renewed now, so it may show as overdue: \(error)") }
+                if !isFailing {
+                    say("warning: the maintenance lock cannot be renewed now, so it may show as overdue: \(error)")
+                }
                 isFailing = true
             }
         }
@@ -175,9 +177,9 @@ final class Rollout: Sendable {
         do {
             guard isUnfinished else { return try await counter.release(turn.id) }
             try await renew(seconds: 0)
-            say("The work is unfinished, so it keeps the cluster's turn; \(turn.remedy)")
+            say("The work is unfinished, so it keeps the maintenance lock; \(turn.remedy)")
         } catch TurnRequest.Refusal.lost { return } catch {
-            say("warning: the cluster's turn stays taken: \(error). 'tern turn' shows it")
+            say("warning: the maintenance lock is still held: \(error). 'tern turn' shows it")
         }
     }
 }

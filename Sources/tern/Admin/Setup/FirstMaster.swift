@@ -118,7 +118,7 @@ package struct FirstMaster {
             try await connection.saveControlPlaneNames(stored)
             // Waits until the earlier address is back.
             _ = try await APIAddress.server(stored, port: port, identity: identity, seconds: 15)
-            throw CommandFailure("the shared address \(newAddress) does not work, so the change was undone")
+            throw CommandFailure("the virtual IP \(newAddress) does not work, so the change was undone")
         }
         // Without the flag, a server that the operator has chosen stays.
         let kubeconfig: String = try SavedText.read("\(machine.configDir)/kubeconfig")
@@ -129,7 +129,7 @@ package struct FirstMaster {
         guard (sharedServer != nil && isUnedited) || isOutdated || names.apiAddress != nil else { return }
         try machine.redirectKubeconfig(to: sharedServer ?? ownServer)
         guard sharedServer != nil || wanted.sharedAddress == nil else {
-            throw CommandFailure("the shared address does not work")
+            throw CommandFailure("the virtual IP does not work")
         }
     }
 

@@ -64,7 +64,7 @@ struct MasterAddressChange {
             }
         } catch let failure as CommandFailure where !others.isEmpty {
             throw CommandFailure(
-                "\(failure)\nA majority of the masters must reach each other. If most of their addresses have changed, "
+                "\(failure)\nA quorum of the masters must reach each other. If most of their addresses have changed, "
                     + "recover from one master: docs/operate/machines.md")
         }
         printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")

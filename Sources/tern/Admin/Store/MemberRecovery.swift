@@ -92,7 +92,7 @@ package struct MemberRecovery {
         if !others.isEmpty {
             summary.append(
                 "to do: stop the removed members and never start them with their old data. A removed member exits "
-                    + "when it reaches \(me.name), but a majority of them that cannot reach \(me.name) would "
+                    + "when it reaches \(me.name), but a quorum of them that cannot reach \(me.name) would "
                     + "serve clients as a second cluster")
         }
         if stopped.uncommitted > 0 {

@@ -9,14 +9,14 @@ import Turns
 struct TurnCommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "turn",
-        abstract: "Show, take and release the maintenance lock, which Tern's messages call the turn.",
+        abstract: "Show, take and release the maintenance lock.",
         discussion: "Upgrades, changes of flags and keys, removals, reboots and drills take the lock automatically.",
         subcommands: [Show.self, Ask.self, Take.self, Release.self, Resume.self], defaultSubcommand: Show.self)
 
     struct Show: ReportingCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "show",
-            abstract: "Show who holds the maintenance lock (the turn).",
+            abstract: "Show who holds the maintenance lock.",
             discussion: "Exits with 1 if the lock is overdue.")
         @Option(name: .output, help: .form) var form: CommandReport.Form = .text
         @OptionGroup(title: ClusterOptions.title) var cluster: APIOptions

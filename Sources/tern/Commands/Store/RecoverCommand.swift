@@ -11,7 +11,7 @@ extension MemberCommand {
             discussion: """
                 Everything in this member's data is kept. Writes that this member had not received are lost. The new \
                 cluster has a different ID and rejects members of the old one: delete their data and add them again, \
-                including any witness. An old member stops as soon as it reaches this one. A majority of old members \
+                including any witness. An old member stops as soon as it reaches this one. A quorum of old members \
                 that cannot reach it would serve clients as a second cluster, so stop them and keep them stopped. The \
                 command refuses to run while one of their addresses answers. The old data is kept next to the new \
                 data.

@@ -20,7 +20,7 @@ from .plan import MASTERS, NAMES, WORKERS, Mishap, Step
 
 KEYS: tuple[str, ...] = ("cluster", "store", "service-accounts", "front-proxy")
 # A command may give way to a rival with one of these reasons.
-GIVES_WAY: str = "holds the cluster's turn|tern upgrade|could not bear a fault now"
+GIVES_WAY: str = "holds the (maintenance lock|cluster's turn)|tern upgrade|could not bear a fault now"
 
 
 @dataclass(frozen=True)
