@@ -3,6 +3,7 @@ import Kubelet
 import API
 import Fencing
 import Glibc
+import NodeSetup
 import System
 import Testing
 
@@ -25,6 +26,14 @@ import Testing
             if verdict != .open { return "\(verdict) \(second)" }
         }
         return "open"
+    }
+
+    @Test(arguments: [
+        ("0::/kubepods.slice/kubepods-poda_1.slice/cri-containerd-c.scope", true),
+        ("4:memory:/kubepods/burstable/poda-1/c", true), ("4:memory:/kubepods/burstable/podb-1/c", false)
+    ])
+    func `tern stop knows a pod's processes under each cgroup driver`(cgroups: String, belongs: Bool) {
+        #expect(WorkerTeardown.belongs(cgroups: cgroups, toPods: ["a-1"]) == belongs)
     }
 
     @Test func `pods count as stopped only if the node was silent and its witnesses did not vouch`() {

@@ -86,6 +86,31 @@ package struct WorkerTeardown {
 
     // MARK: - Processes
 
+    /// Whether the process with this `/proc/PID/cgroup` belongs to one of the pods, under either cgroup driver.
+    package static func belongs(cgroups: String, toPods uids: [String]) -> Bool {
+        uids.contains { cgroups.contains("pod\($0)") || cgroups.contains("pod\($0.replacing("-", with: "_"))") }
+    }
+
+    /// Ends the containers of these pods, and leaves the others running.
+    package static func stop(pods uids: [String], graceSeconds: Int) {
+        func processes(_ among: (ProcessTable) -> ([pid_t]) -> [pid_t]) -> [pid_t] {
+            let table: ProcessTable = ProcessTable.read()
+            return among(table)(table.shims(ofRuntimeAt: Containerd.socket)).filter { pid in
+                // A process may end meanwhile.
+                do { return belongs(cgroups: try Files.text("/proc/\(pid)/cgroup"), toPods: uids) } catch {
+                    return false
+                }
+            }
+        }
+        for pid in processes(ProcessTable.children) { kill(pid, SIGTERM) }
+        Wait(seconds: graceSeconds, every: .milliseconds(50)).blocking { processes(ProcessTable.descendants).isEmpty }
+        Wait(seconds: killSecondsMax, every: .milliseconds(50)).blocking {
+            let living: [pid_t] = processes(ProcessTable.descendants)
+            for pid in living { kill(pid, SIGKILL) }
+            return living.isEmpty
+        }
+    }
+
     /// Stops the containers, then kills containerd and its shims. Returns a message if any process survives.
     private func killProcesses(_ graceSeconds: Int) -> [String] {
         let podShims = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)

@@ -1,8 +1,10 @@
 // Ends everything of the cluster on this machine, its containers too. `systemctl stop tern-worker` leaves
 // them running, so that a new version of the worker finds them. The package runs this before it is removed.
+import Dispatch
 import Logging
 import NodeSetup
 import Operations
+import PodStorage
 import Program
 import Supervision
 import System
@@ -40,8 +42,11 @@ extension MachineServices {
         if seconds < graceSeconds { printLine("containers get only \(seconds) s, because fenced pods run here") }
         let stop: OpenFile? = NodeFence.hasPods ? try NodeFence.beginStop() : nil
         defer { withExtendedLifetime(stop) {} }
+        let began: ContinuousClock.Instant = .now
+        Self.releaseServedVolumes(graceSeconds: seconds)
+        let secondsLeft: Int = max(min(seconds, 2), seconds - Int((ContinuousClock.now - began).components.seconds))
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
-            graceSeconds: seconds)
+            graceSeconds: secondsLeft)
         if failures.isEmpty { try NodeFence.releasePods() }
         try dismissGuard()
         // Kills any other process of the service.
@@ -50,6 +55,26 @@ extension MachineServices {
         }
         guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
         printLine("stopped the containers and removed their network")
+    }
+
+    /// Ends the pods with CSI or NFS volumes and writes their cached data, while the pods that serve them still run.
+    private static func releaseServedVolumes(graceSeconds: Int) {
+        let folder: String = "/var/lib/kubelet/pods"
+        let uids: [String] = Files.names(in: folder).filter { !ServedVolumes(podDirectory: "\(folder)/\($0)").isEmpty }
+        guard !uids.isEmpty else { return }
+        WorkerTeardown.stop(pods: uids, graceSeconds: graceSeconds)
+        let written: DispatchSemaphore = DispatchSemaphore(value: 0)
+        // Both calls block while a volume's server does not answer.
+        DispatchQueue.global().async {
+            do {
+                for uid in uids { try ServedVolumes(podDirectory: "\(folder)/\(uid)").sync() }
+                try WorkerTeardown.unmountPersistentVolumes()
+            } catch { printError("warning: a volume may lack its last writes: \(error)") }
+            written.signal()
+        }
+        if written.wait(timeout: .now() + 30) == .timedOut {
+            printError("warning: a volume does not answer, and may lack its last writes")
+        }
     }
 
     private func dismissGuard() throws {
