@@ -65,9 +65,23 @@ package struct NodeDrain: Sendable {
         if goal != .removal { try await wait(until: deadline, seconds, for: refusedPauses) }
         let patience: ContinuousClock.Instant = .now + min(Self.replacementWait, .seconds(seconds) / 2)
         let leaving: Set<String> = all.subtracting(staying)
-        try await wait(until: deadline, seconds) { try await evict(leaving, patience: patience) }
+        do {
+            try await wait(until: deadline, seconds) { try await evict(leaving, patience: patience) }
+        } catch let timeout as Timeout where goal == .reboot {
+            throw Timeout(description: timeout.description + (try await attachmentHint()))
+        }
         // The evictions may have used the same budgets.
         if goal != .removal { try await wait(until: deadline, seconds, for: refusedPauses) }
+    }
+
+    /// A storage driver's budget may protect its own pod for as long as a volume is attached to the node.
+    private func attachmentHint() async throws(StatusError) -> String {
+        let users: [String] = try await anchoredPods().map(\.pod).filter { pod in
+            pod["spec", "volumes"]?.elements.contains { $0["persistentVolumeClaim"] != nil } == true
+        }.map(Self.name)
+        guard !users.isEmpty, node["status", "volumesAttached"]?.elements.isEmpty == false else { return "" }
+        return "\nA storage driver may be waiting for its volumes to be detached. Move or stop these pods, which stay "
+            + "and have claims: \(users.joined(separator: ", "))"
     }
 
     /// Repeats a step until it returns no obstacle.
