@@ -22,14 +22,14 @@ VARIANTS = {
     # `test-long` and `test-install` run these two.
     "model": [],
     "install": [],
-    # It needs a user's own cluster and storage driver.
-    "storage": [],
     "tutorial": ["", "PAGE=operate/ingress.md"],
     "test-install": [
         "", "WHAT=survival", "WHAT=volumes", "WHAT=fencing", "WHAT=fleet", "WHAT=reboot", "WHAT=routine", "WHAT=rented",
         "WHAT=manual", "WHAT=year SEED={seed}",
     ],
 }
+# Targets that cannot run here, with the reason.
+OBSTACLES: dict[str, str] = {"storage": "it needs a cluster with a storage driver"}
 # Targets that cannot use the release program, with the build of the same commit that they make instead.
 OWN_BUILDS = {"readme": "own quick build", "chaos-check": "own quick build", "arm64": "own arm64 build"}
 # Variables that shorten a test or give it another program, apart from those that the Makefile expands. `make` would
@@ -82,7 +82,7 @@ def target_runs(makefile: str, system: dict[str, str], seed: int) -> list[Run]:
         for variant in VARIANTS.get(target, [""]):
             seeded = f"SEED={seed}" if "SEED=" in text and "SEED=" not in variant else ""
             name = " ".join(filter(None, [words, variant.format(seed=seed), seeded]))
-            runs.append(Run(target, name, make(name), needs_cluster="needs `make up`" in text))
+            runs.append(Run(target, name, make(name), "needs `make up`" in text, OBSTACLES.get(target)))
     return runs
 
 
