@@ -44,7 +44,12 @@ extension MachineServices {
         defer { withExtendedLifetime(stop) {} }
         let began: ContinuousClock.Instant = .now
         Self.releaseServedVolumes(graceSeconds: seconds)
-        let secondsLeft: Int = max(min(seconds, 2), seconds - Int((ContinuousClock.now - began).components.seconds))
+        // Only the permit makes the other containers share that time.
+        let spent: Int = stop == nil ? 0 : Int((ContinuousClock.now - began).components.seconds)
+        let secondsLeft: Int = max(min(seconds, 2), seconds - spent)
+        if secondsLeft < seconds {
+            printLine("the remaining containers get only \(secondsLeft) s, because fenced pods run here")
+        }
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
             graceSeconds: secondsLeft)
         if failures.isEmpty { try NodeFence.releasePods() }
