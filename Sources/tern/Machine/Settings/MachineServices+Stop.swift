@@ -71,10 +71,11 @@ extension MachineServices {
         let written: DispatchSemaphore = DispatchSemaphore(value: 0)
         // Both calls block while a volume's server does not answer.
         DispatchQueue.global().async {
-            do {
-                for uid in uids { try ServedVolumes(podDirectory: "\(folder)/\(uid)").sync() }
-                try WorkerTeardown.unmountPersistentVolumes()
-            } catch { printError("warning: a volume may lack its last writes: \(error)") }
+            func attempt(_ step: () throws -> Void) {
+                do { try step() } catch { printError("warning: a volume may lack its last writes: \(error)") }
+            }
+            for uid in uids { attempt { try ServedVolumes(podDirectory: "\(folder)/\(uid)").sync() } }
+            attempt(WorkerTeardown.unmountPersistentVolumes)
             written.signal()
         }
         if written.wait(timeout: .now() + 30) == .timedOut {
